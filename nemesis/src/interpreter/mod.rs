@@ -497,7 +497,7 @@ impl<'a> Interpreter<'a> {
                     .map_err(|_| StepError(format!("some blocks did not run within {limit:?}")))?;
             }
             Action::Let(names, who) => {
-                return scope.bind(names, scope.nodes(who).await?).map(StepOutput::Satisfied);
+                return scope.bind(names, scope.to_bind(who).await?).map(StepOutput::Satisfied);
             }
             Action::LetCoordinator(name, kind, id) => {
                 return scope.bind_coordinator(name, *kind, id).await.map(StepOutput::Satisfied);

@@ -44,14 +44,10 @@ impl<'a> Scope<'a> {
     }
 
     /// Binds a single name to all `nodes`, or several names to one node each.
-    pub(super) fn bind(
-        &self,
-        names: &[String],
-        nodes: BTreeSet<NodeName>,
-    ) -> Result<Value, StepError> {
+    pub(super) fn bind(&self, names: &[String], nodes: Vec<NodeName>) -> Result<Value, StepError> {
         let found = json!(nodes);
         match (names, nodes.len()) {
-            ([name], _) => self.bind_one(name, nodes),
+            ([name], _) => self.bind_one(name, nodes.into_iter().collect()),
             (_, count) if count == names.len() => {
                 names.iter().zip(nodes).for_each(|(name, node)| self.bind_one(name, [node].into()));
             }
@@ -88,6 +84,18 @@ impl<'a> Scope<'a> {
 
     pub async fn nodes(&self, who: &[Selector]) -> Result<BTreeSet<NodeName>, StepError> {
         Ok(self.in_order(who).await?.into_iter().collect())
+    }
+
+    /// Resolves the selectors of a `let` step. Followers are in the order in which the controller would
+    /// elect them, so that steps can name the next leader wherever the system has placed the replicas.
+    pub(super) async fn to_bind(&self, who: &[Selector]) -> Result<Vec<NodeName>, StepError> {
+        let [followers @ Selector::Followers(key)] = who else {
+            return Ok(self.nodes(who).await?.into_iter().collect());
+        };
+        let situation = self.situation(true).await;
+        let nodes = followers.nodes(&situation, &self.names.borrow()).map_err(StepError)?;
+        let replicas = situation.keys.get(key).into_iter().flat_map(|it| &it.replicas);
+        Ok(replicas.copied().filter(|it| nodes.contains(it)).collect())
     }
 
     /// Resolves selectors, preserving their order.

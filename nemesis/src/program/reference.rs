@@ -26,7 +26,7 @@ const SECTIONS: &[(&str, &[Row])] = &[
 const NAMES: &[Row] = &[
     (
         &["let L = leader of t-0", "let F,G = followers of t-0"],
-        "binds a capitalized name to the nodes that match now, or one name to each node",
+        "binds a capitalized name to the nodes that match now, or one name to each node, with followers in the order of their election",
     ),
     (
         &["let C = group-coordinator of g", "let C = txn-coordinator of A"],
