@@ -30,6 +30,7 @@ use crate::verdict::anomaly::AnomalyKind::{self, Unavailable, WrongAnswer};
 use crate::verdict::class::Class;
 
 const QUORUM: &str = "operator.quorum";
+const UNREQUESTED: &str = "operator.quorum-unrequested";
 const ONE_LEADER: &str = "operator.quorum-leader";
 const COMMITTED: &str = "operator.quorum-high-watermark";
 const UNREGISTERED: &str = "operator.unregistered";
@@ -53,6 +54,8 @@ struct Voters<'a> {
     is_outdated: bool,
     high_watermark: i64,
     members: BTreeSet<&'a Voter>,
+    /// The voters whose membership an acknowledged request has changed.
+    changed: BTreeSet<&'a Voter>,
     /// The memberships that failed requests may have caused, and that requests in flight may cause.
     uncommitted: BTreeSet<(&'a Voter, bool)>,
     in_flight: BTreeSet<(&'a Voter, bool)>,
@@ -64,6 +67,7 @@ impl<'a> Voters<'a> {
             None => self.in_flight.insert((voter, adds)),
             Some(code) if self.is_acknowledged(voter, adds, code) => {
                 self.uncommitted.retain(|it| it.0 != voter);
+                self.changed.insert(voter);
                 if adds { self.members.insert(voter) } else { self.members.remove(voter) }
             }
             Some(_) => self.uncommitted.insert((voter, adds)),
@@ -105,7 +109,7 @@ impl<'a> Voters<'a> {
                 format!("The high watermark fell from {reached} to {high_watermark} on n{leader}");
             return Some((COMMITTED, text));
         }
-        let (Voter { id, directory }, is_listed) = found
+        let (voter @ Voter { id, directory }, is_listed) = found
             .symmetric_difference(&self.members)
             .map(|&voter| (voter, found.contains(voter)))
             .find(|it| !self.uncommitted.contains(it) && !self.in_flight.contains(it))?;
@@ -113,7 +117,7 @@ impl<'a> Voters<'a> {
         let text = format!(
             "n{leader} {verb} the voter n{id} with directory {directory}, contrary to the requested changes"
         );
-        Some((QUORUM, text))
+        Some((if self.changed.contains(voter) { QUORUM } else { UNREQUESTED }, text))
     }
 }
 
@@ -139,7 +143,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             }
             OperatorValue::Quorum(quorum) => {
                 let mut broken = voters.observe(quorum);
-                for id in [ONE_LEADER, COMMITTED, QUORUM] {
+                for id in [ONE_LEADER, COMMITTED, QUORUM, UNREQUESTED] {
                     let text = broken.take_if(|it| it.0 == id).map(|it| it.1);
                     report(id, WrongAnswer, "metadata quorum", text);
                 }
@@ -234,12 +238,13 @@ mod tests {
 
     #[test]
     fn each_rule_of_the_quorum_has_its_own_check() {
-        for (event, id, class) in [
-            (led(2, 5, 10, "ab"), ONE_LEADER, Class::Safety),
-            (led(2, 6, 9, "ab"), COMMITTED, Class::Safety),
-            (quorum("a"), QUORUM, Class::Conformance),
+        for (events, id, class) in [
+            (vec![led(2, 5, 10, "ab")], ONE_LEADER, Class::Safety),
+            (vec![led(2, 6, 9, "ab")], COMMITTED, Class::Safety),
+            (vec![change(false, Some(0)), quorum("ab")], QUORUM, Class::Conformance),
+            (vec![quorum("a")], UNREQUESTED, Class::Conformance),
         ] {
-            let checks = findings(&[event]).checks.into_iter();
+            let checks = findings(&events).checks.into_iter();
             let failed = checks.filter(|(_, it)| it.status == crate::CheckStatus::Failed);
             let failed: Vec<_> = failed.map(|(id, it)| (id, it.class)).collect();
             assert_eq!(failed, [(id.to_owned(), class)]);

@@ -217,6 +217,9 @@ causes! {
         remedy("Free or replace the disk, and restart the broker.");
     /// After a fault on its disk, a replica lacked records in the middle of its log and led.
     RecoveryKeptHole = "recovery.kept-hole";
+    /// A power loss emptied a segment that the replica had rolled seconds earlier, and the replica then led.
+    LogRolledSegmentNotSynced = "log.rolled-segment-not-synced",
+        title("A replica did not sync a segment that it had rolled");
     /// The new leader recovered from a crash on a full or failing disk.
     RecoveryTruncatedAfterIoError = "recovery.truncated-after-io-error",
         parent(Cause::RecoveryTruncatedLog);

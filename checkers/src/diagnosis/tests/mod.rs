@@ -334,6 +334,30 @@ fn hole_explains_a_loss_only_on_the_faulted_replica_and_if_another_has_the_recor
 }
 
 #[test]
+fn hole_is_the_known_defect_only_if_the_power_failed_before_the_sync_was_due() {
+    let (known, other) = ("recovery.kept-hole", "log.rolled-segment-not-synced");
+    for (waited_ms, delay, expected) in
+        [(1_000, None, known), (5_000, None, other), (5_000, Some("slow-disk"), known)]
+    {
+        let mut fixture = start("all", false);
+        fixture.commit(&[1, 2]).follower(2, 0, 3, &[1, 2]);
+        if let Some(fault) = delay {
+            fixture.fault(fault, "n2");
+        }
+        fixture.wait_ms(waited_ms).fault("power-off", "n2").heal();
+        fixture.leader(2, 1, 3, &[2]).with("epochs", json!([[0, 0], [1, 3]]));
+        fixture.read_at(&[(0, 10), (2, 12)]);
+        let log = json!({ "key": "t-0", "nodes": ["n1"], "batches": [[1, 1, 0, 7]] });
+        let disk = json!({
+            "node": "n2", "key": "t-0", "log_start": 0, "log_end": 3, "epochs": [],
+            "torn_bytes": 0, "damaged": [],
+        });
+        let cause = fixture.observe("log", log).observe("disk", disk).diagnoses().remove(0).cause;
+        assert_eq!(cause, expected, "{waited_ms} {delay:?}");
+    }
+}
+
+#[test]
 fn cause_is_inferred_from_client_records_only_if_a_fault_was_recorded() {
     let diagnose = |fixture: &mut Fixture| {
         fixture.send(0, 10).send(1, 11).heal().overwrite().diagnoses().remove(0)
@@ -1000,6 +1024,20 @@ fn high_watermark_is_inherited_only_from_a_longer_log_of_a_deleted_topic() {
         let cause = fixture.with("high_watermark", json!(3)).cause_of("hw-regression");
         let case = format!("{deleted} {deleted_end} {committed} {fault} {loaded}: {cause}");
         assert_eq!(cause == "topic.inherited-high-watermark", is_inherited, "{case}");
+    }
+}
+
+#[test]
+fn later_sample_of_the_leader_replaces_those_before_the_crash() {
+    for (of_leader, is_inherited) in [(1, true), (3, false)] {
+        let mut fixture = start("all", false);
+        fixture.leader(1, 0, 9, &[1, 2]).with("topic_id", json!("old"));
+        fixture.fault("kill", "n1").heal();
+        fixture.leader(2, 1, 3, &[2]).with("topic_id", json!("new"));
+        fixture.with("high_watermark", json!(of_leader)).log("n1", "following", 3);
+        fixture.follower(1, 1, 3, &[2]).with("topic_id", json!("new"));
+        let cause = fixture.with("high_watermark", json!(3)).cause_of("hw-regression");
+        assert_eq!(cause == "topic.inherited-high-watermark", is_inherited, "{cause}");
     }
 }
 

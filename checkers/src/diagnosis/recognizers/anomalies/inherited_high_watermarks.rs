@@ -3,10 +3,10 @@
 //! Kafka's checkpoint names a partition without its topic ID, and keeps a deleted topic's entry until
 //! it is next written. The history must show all of this:
 //!
-//! - The replica had records that no sample shows as committed, and then crashed.
-//! - It returned with those below its high watermark. It logged that high watermark when it began to
-//!   follow, and so did not get it from a leader.
-//! - Its log of an earlier topic with the same name had reached that offset.
+//! - The replica crashed, and returned with uncommitted records below its high watermark. Either a sample
+//!   before the crash shows them as uncommitted, or a later one of the leader does.
+//! - It logged that high watermark when it began to follow, and so did not get it from a leader.
+//! - A log of an earlier topic with the same name had reached that offset.
 //! - The symptom cites that replica, while it still had that high watermark.
 
 use history::{Effect, NodeEvent, Probe};
@@ -33,8 +33,8 @@ impl Symptom<'_> {
         Some(inferred(Cause::TopicInheritedHighWatermark, text).citing(evidence))
     }
 
-    /// Returns the samples of the deleted topic and of its successor before `crash`, and the message
-    /// with the high watermark after it.
+    /// Returns the samples of the deleted topic and of its successor, and the message with the high
+    /// watermark after `crash`.
     fn inheritance(
         &self,
         partition: &str,
@@ -45,16 +45,20 @@ impl Symptom<'_> {
         let (id, crashed) = (self.history.probed.find(node)?, crash.injected());
         let (earlier, later) =
             probes.split_at(probes.partition_point(|it| it.index < crashed.index));
-        let before = earlier.iter().rfind(|it| it.node == id)?;
-        let of_topic = earlier.iter().filter(|it| it.topic_id == before.topic_id);
-        let committed = of_topic.map(|it| it.state.high_watermark).max()?;
-
         let mut own = later.iter().filter(|it| it.node == id && it.asked_ns > crashed.time_ns);
-        let after = own.clone().next().filter(|it| it.topic_id == before.topic_id)?;
-        let inherited = after.state.high_watermark;
-        let deleted = earlier.iter().find(|it| {
-            it.node == id && it.topic_id != before.topic_id && it.state.log_end >= inherited
-        })?;
+        let after = own.clone().next()?;
+        let (inherited, is_new) =
+            (after.state.high_watermark, |it: &Probe| it.topic_id == after.topic_id);
+        let deleted = earlier.iter().find(|it| !is_new(it) && it.state.log_end >= inherited)?;
+
+        let of_topic = earlier.iter().filter(|it| is_new(it));
+        let committed = of_topic.clone().map(|it| it.state.high_watermark).max().unwrap_or(0);
+        let before = of_topic.clone().rfind(|it| it.node == id);
+        let of_leader =
+            later.iter().filter(|it| is_new(it) && it.leads && it.asked_ns > crashed.time_ns);
+        let uncommitted = before
+            .filter(|it| committed < it.state.log_end)
+            .or_else(|| of_leader.clone().find(|it| it.state.high_watermark < inherited))?;
 
         let repaired = own.clone().find(|it| it.state.high_watermark != inherited);
         let until_ns = repaired.map_or(u64::MAX, |it| it.answered_ns);
@@ -68,8 +72,7 @@ impl Symptom<'_> {
         let is_cited = |index| self.example.ops.contains(&index);
         let is_symptom = own.any(|it| it.answered_ns < until_ns && is_cited(it.index))
             || logged.any(|it| is_cited(it.index));
-        let is_inherited = committed < inherited.min(before.state.log_end)
-            && following.value.offset == Some(inherited);
-        (is_inherited && is_symptom).then_some([deleted.index, before.index, following.index])
+        let is_inherited = committed < inherited && following.value.offset == Some(inherited);
+        (is_inherited && is_symptom).then_some([deleted.index, uncommitted.index, following.index])
     }
 }

@@ -1,12 +1,21 @@
 //! Attributes a loss to a hole that log recovery left in one replica.
+//!
+//! Kafka syncs a segment in the background right after it has rolled it. A power loss can therefore empty
+//! a rolled segment only for a moment, unless a fault delays that sync. A replica that loses an older one has
+//! not synced it, which is another defect than keeping the hole.
 
-use history::{Effect, OnDisk};
+use history::{Effect, OnDisk, Probe};
 
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::case::Case;
-use crate::diagnosis::finding::{Basis, Conclusion};
+use crate::diagnosis::evidence::faults::Fault;
+use crate::diagnosis::finding::{Basis, Conclusion, duration};
 
 const EFFECTS: &[Effect] = &[Effect::UnsyncedDataLoss, Effect::ReplicaCorruption];
+const DELAYING: &[Effect] =
+    &[Effect::SlowDisk, Effect::DiskError, Effect::Pause, Effect::ThreadPause, Effect::IoException];
+/// The time within which a rolled segment is synced, even on a busy host.
+const SYNC_NS: u64 = 3_000_000_000;
 
 /// Matches if a replica led after a fault on its disk, and its final log spans the lost offsets
 /// without a batch for them. Another replica must still have them, because a defect in compaction
@@ -26,9 +35,33 @@ pub(in crate::diagnosis) fn kept_by_recovery(loss_case: &Case) -> Option<Conclus
     };
     history.disks.iter().filter(has_hole).find_map(|disk| {
         let node = disk.value.node.as_str();
-        let fault = loss_case.faults_on(Some(node), EFFECTS).next()?;
+        let is_led_after = |fault: &&Fault| {
+            probes
+                .iter()
+                .any(|it| it.leads && it.node == disk.node && it.index > fault.injected().index)
+        };
+        // A fault from before the records were written cannot have removed them.
+        let is_later = |fault: &&Fault| {
+            let mut later =
+                probes.iter().filter(|it| it.index > fault.injected().index && it.leads);
+            later.next().is_none_or(|it| it.state.log_end > first)
+        };
+        let faults: Vec<_> =
+            loss_case.faults_on(Some(node), EFFECTS).filter(is_led_after).collect();
+        let fault = faults.iter().copied().find(is_later).or(faults.first().copied())?;
         let injected = fault.injected().index;
-        probes.iter().find(|it| it.leads && it.node == disk.node && it.index > injected)?;
+        if let Some(rolled) = long_rolled(loss_case, disk, last, fault) {
+            let text = format!(
+                "The log of {node} lacks {} but continues beyond. {node} had written past them {} \
+                 before the `{}` fault, so it appears not to have synced their segment.",
+                loss_case.records(),
+                duration(fault.requested.time_ns - rolled.answered_ns),
+                fault.name
+            );
+            let conclusion =
+                Conclusion::new(Cause::LogRolledSegmentNotSynced, Basis::Inferred, text);
+            return Some(conclusion.blaming(node).citing([rolled.index, injected, disk.index]));
+        }
         let text = format!(
             "The log of {node} lacks {} but continues beyond. After the `{}` fault, recovery \
              appears to have kept the later segments, and {node} then led the partition.",
@@ -38,4 +71,30 @@ pub(in crate::diagnosis) fn kept_by_recovery(loss_case: &Case) -> Option<Conclus
         let conclusion = Conclusion::new(Cause::RecoveryKeptHole, Basis::Inferred, text);
         Some(conclusion.citing([injected, disk.index]))
     })
+}
+
+/// Returns a sample that shows the replica beyond its hole, which includes `offset`, so long before the power
+/// loss `fault` that the segments of the hole should have been synced.
+fn long_rolled<'a>(
+    loss_case: &Case<'a>,
+    disk: &OnDisk,
+    offset: i64,
+    fault: &Fault,
+) -> Option<&'a Probe> {
+    let (history, fault_ns) = (loss_case.history, fault.requested.time_ns);
+    let own =
+        history.stored.iter().filter(|it| it.key == disk.key && it.nodes.contains(&disk.node));
+    let later = own.flat_map(|it| &it.batches).map(|it| it.first).filter(|it| *it > offset);
+    let hole_end = later.min().unwrap_or(offset + 1);
+    let mut probes = loss_case.probes.iter().copied();
+    let rolled = probes.find(|it| it.node == disk.node && it.state.log_end > hole_end)?;
+    let may_delay_sync = |it: &Fault| {
+        it.has_any(DELAYING)
+            && it.affects(Some(&disk.value.node))
+            && it.overlaps(fault_ns.saturating_sub(SYNC_NS), fault_ns)
+    };
+    (!fault.has_any(&[Effect::ReplicaCorruption])
+        && rolled.answered_ns.saturating_add(SYNC_NS) < fault_ns
+        && !history.faults().possible().any(may_delay_sync))
+    .then_some(rolled)
 }
