@@ -42,6 +42,7 @@ fn message(logged: &NodeLogValue) -> String {
     match (logged.event, logged.offset, &logged.message) {
         (NodeEvent::Election, Some(end), _) => format!("logs its election with log end {end}"),
         (NodeEvent::Truncation, Some(end), _) => format!("logs a truncation to offset {end}"),
+        (NodeEvent::IsrShrink, ..) => "logs that it asks for a smaller ISR".to_owned(),
         (.., Some(message)) => format!("logs: {message}"),
         (event, ..) => format!("logs {}", serde_json::json!(event)),
     }

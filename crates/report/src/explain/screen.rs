@@ -93,8 +93,8 @@ impl Screenful<'_> {
     }
 }
 
-/// Selects the evidence, and then the faults and changes that are closest to it. A fault's line says
-/// when it ended, so that no omitted heal leaves it looking active.
+/// Selects the evidence, the faults that were in force during it, and then the faults and changes that are
+/// closest to it. A fault's line says when it ended, so that no omitted heal leaves it looking active.
 fn key_events(timeline: &[Entry], started_ns: Option<i64>) -> Vec<Entry> {
     if timeline.len() <= MAX_EVENTS {
         return timeline.to_vec();
@@ -105,6 +105,9 @@ fn key_events(timeline: &[Entry], started_ns: Option<i64>) -> Vec<Entry> {
         let nearest = [evidence.range(..time_ns).next_back(), evidence.range(time_ns..).next()];
         nearest.into_iter().flatten().map(|it| it.abs_diff(time_ns)).min().unwrap_or(0)
     };
+    let covered = |from_ns: i64, end_ns: Option<i64>| {
+        evidence.range(from_ns..).take_while(|it| end_ns.is_none_or(|end| **it <= end)).count()
+    };
     let mut requests = BTreeSet::new();
     let ranked = timeline.iter().enumerate().filter_map(|(position, entry)| {
         let rank = match entry.role {
@@ -112,6 +115,9 @@ fn key_events(timeline: &[Entry], started_ns: Option<i64>) -> Vec<Entry> {
             _ if entry.cited => (0, position.min(timeline.len() - position) as u64),
             // A retry with the same response adds nothing.
             Role::Request if !requests.insert(&entry.description) => return None,
+            Role::Fault { end_ns, .. } if covered(entry.time_ns, end_ns) > 0 => {
+                (1, (evidence.len() - covered(entry.time_ns, end_ns)) as u64)
+            }
             Role::Request | Role::Replaced => (1, distance(entry.time_ns)),
             Role::Fault { .. } | Role::Change => (2, distance(entry.time_ns)),
             Role::Context => (3, distance(entry.time_ns)),
@@ -186,6 +192,18 @@ mod tests {
         assert_eq!((shown.len(), &*shown[0]), (MAX_EVENTS, "18"));
         assert_eq!(shown[12..], ["kill n1, until 90.000 s", "31", "99"]);
         assert_eq!(key_events(&timeline[20..], None), timeline[20..]);
+    }
+
+    #[test]
+    fn long_fault_is_shown_only_if_it_was_in_force_during_the_evidence() {
+        for (end_s, is_shown) in [(50, true), (49, false)] {
+            let kill =
+                Role::Fault { label: "kill".to_owned(), end_ns: Some(end_s * 1_000_000_000) };
+            let mut timeline = vec![entry(0, false, kill)];
+            timeline.extend((30..50).map(|time_s| entry(time_s, false, Role::Change)));
+            timeline.push(entry(50, true, Role::Context));
+            assert_eq!(key_events(&timeline, None)[0].description.starts_with("kill"), is_shown);
+        }
     }
 
     #[test]

@@ -5,11 +5,12 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use checkers::diagnosis::history_lines::source_of;
-use checkers::diagnosis::{Basis, Diagnosis, bears_on, events_of, probes_of};
+use checkers::diagnosis::{Basis, Diagnosis, Fault, bears_on, events_of, probes_of};
 use checkers::{FaultWindow, times_of};
 use checkers::{Verdict, is_of_commits};
+use history::decision::DecisionValue;
 use history::source::Origin;
-use history::{CommitPhase, History};
+use history::{At, CommitPhase, Effect, History};
 use rig::run::input::Input;
 use rig::run::store::RunDir;
 use serde::Serialize;
@@ -259,14 +260,35 @@ impl Causes<'_> {
             let index =
                 if events.contains_key(&requested) && !is_cited { requested } else { injected };
             let is_cause = requested <= *decisive_event && bears_on(history, fault, &probes);
-            let end_ns = fault.heal_requested.and_then(|it| i64::try_from(it.time_ns).ok());
+            let (label, end_ns) = match controller_returns_ns(history, fault) {
+                Some(end_ns) => (format!("{}: nothing committed", label(fault)), Some(end_ns)),
+                None => (label(fault), fault.heal_requested.map(|it| it.time_ns)),
+            };
+            let end_ns = end_ns.and_then(|it| i64::try_from(it).ok());
             let is_plain = fault.is_verified() && fault.id.is_some() && fault.targets.key.is_none();
-            let role =
-                if is_plain { Role::Fault { label: label(fault), end_ns } } else { Role::Change };
+            let role = if is_plain { Role::Fault { label, end_ns } } else { Role::Change };
             (is_cause || is_cited).then_some((index, role))
         });
         others.chain(faults).collect()
     }
+}
+
+/// Returns when the next controller committed its first change, if `fault` has crashed the only active one
+/// and that was after the heal. A restart can take much longer than its heal.
+fn controller_returns_ns(history: &History, fault: &Fault) -> Option<u64> {
+    let has_no_replicas = |node: &String| history.probed.find(node).is_none();
+    if !fault.has_any(&[Effect::Crash]) || !fault.nodes().iter().any(has_no_replicas) {
+        return None;
+    }
+    let epoch = |it: &At<DecisionValue>| match it.value {
+        DecisionValue::Batch { epoch, .. } => Some((epoch, it.time_ns)),
+        _ => None,
+    };
+    let position = history.decisions.partition_point(|it| it.index < fault.injected().index);
+    let (earlier, later) = history.decisions.split_at(position);
+    let (before, _) = earlier.iter().rev().find_map(epoch)?;
+    let (after, time_ns) = later.iter().find_map(epoch)?;
+    (before < after && time_ns > fault.heal_requested?.time_ns).then_some(time_ns)
 }
 
 /// Returns the time range of a timeline. It ends shortly after the last of `events`, and extends

@@ -183,6 +183,19 @@ impl Member<'_> {
         blame_controller(timeline, state.at.index, conclusion, &predicate).citing(self.lack.index)
     }
 
+    /// Returns the request to shrink the ISR that `leader` has logged since `state`, and by `time_ns`.
+    fn pending_shrink(&self, leader: &str, state: &State<'_>, time_ns: u64) -> Option<u64> {
+        // An earlier one can be the request that has led to `state`.
+        let period = state.at.latest_ns.saturating_add(MAX_LOG_DELAY_NS)..=time_ns;
+        let request = self.exposure.timeline.history.node_logs.iter().find(|it| {
+            it.value.event == NodeEvent::IsrShrink
+                && period.contains(&it.time_ns)
+                && it.value.node == leader
+                && it.value.partition.as_ref() == Some(&state.value.key)
+        });
+        request.map(|it| it.index)
+    }
+
     /// Matches if the leader of `last` exposed the record without it. It was a member in all
     /// `states`.
     fn skipped(
@@ -212,10 +225,15 @@ impl Member<'_> {
             |holds: &dyn Fn(&State<'_>) -> bool| confirmed.is_some_and(|it| it.iter().all(holds));
         let (isr, min_isr) = (node_list(&last.value.isr), last.configs.lowest_min_isr);
         let (them, set) = (records.pronoun(), if is_in_isr(last) { "ISR" } else { "ELR" });
+        let pending = leader.as_deref().zip(confirmation).zip(confirmed.and_then(<[_]>::last));
+        let pending = pending
+            .and_then(|((leader, it), state)| self.pending_shrink(leader, state, it.time_ns))
+            .filter(|_| throughout(&is_in_isr));
         let (cause, text) = if throughout(&is_in_isr) {
+            let request = pending.map_or("", |_| ", and its request to shrink the ISR was pending");
             let text = format!(
                 "advanced its high watermark past {records} while {node} was in the ISR {isr} \
-                 without {them}"
+                 without {them}{request}"
             );
             (Cause::LeaderHwPassedMember, text)
         } else if throughout(&is_below_min_isr) {
@@ -232,7 +250,7 @@ impl Member<'_> {
             (Cause::LeaderDidNotWait, text)
         };
         let conclusion = Conclusion::new(cause, Basis::Observed, format!("{subject} {text}."));
-        let events = [Some(last.at.index), lack.index, confirmation.map(|it| it.index)];
+        let events = [Some(last.at.index), lack.index, confirmation.map(|it| it.index), pending];
         Some(Conclusion { node: leader, ..conclusion }.citing(events.into_iter().flatten()))
     }
 
