@@ -71,6 +71,9 @@ pub(crate) struct ShrinkArgs {
     /// Time budget for the whole search, including the confirmation.
     #[arg(long, default_value = "30m", value_name = "TIME", value_parser = rig::plan::durations::duration)]
     pub(crate) budget: Duration,
+    /// Stop reducing a scenario once it has at most this many steps.
+    #[arg(long, value_name = "N")]
+    pub(crate) max_steps: Option<u16>,
     /// Output file for the minimized scenario.
     ///
     /// Defaults to scenario.toml, or if that exists, to scenario-2.toml and so on.

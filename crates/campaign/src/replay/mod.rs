@@ -13,6 +13,7 @@
 //! | `outages.rs` | derives steps from broker logs | yes |
 //! | `convert.rs` | converts a plan to a scenario | yes |
 //! | `starts.rs` | constructs the scenarios from which `shrink` starts | yes |
+//! | `library.rs` | chooses the built-in scenarios that it tries first | yes |
 //! | `executed.rs`, `slice.rs` | rewrite the steps of an episode for one partition | yes |
 //! | `lane_slice.rs` | varies a failed lane | yes |
 //! | `removal.rs`, `reduce.rs` | generate candidates with fewer steps, and with fewer settings | yes |
@@ -35,6 +36,7 @@ mod fixtures;
 mod hypothesis;
 mod infer;
 mod lane_slice;
+mod library;
 mod observed;
 mod outages;
 mod recorded;

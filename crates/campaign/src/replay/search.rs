@@ -57,6 +57,8 @@ pub struct Criteria {
     pub screening_attempts: u32,
     pub confirming_attempts: u32,
     pub min_rate: f64,
+    /// A scenario with at most this many steps, including those of its lanes, is not reduced further.
+    pub enough_steps: Option<usize>,
 }
 
 /// The result of a search.
@@ -376,7 +378,12 @@ impl<T: Trials> Search<'_, T> {
         batch: &[(String, Scenario)],
         screening: Trial,
     ) -> Result<Option<Vec<Decision>>, Failure> {
-        if !self.can_afford(batch.len().max(screening.attempts as usize)) {
+        let best = self.best();
+        let steps =
+            steps_of(&best).len() + best.lane.iter().map(LanePlan::step_count).sum::<usize>();
+        if self.criteria.enough_steps.is_some_and(|enough| steps <= enough)
+            || !self.can_afford(batch.len().max(screening.attempts as usize))
+        {
             return Ok(None);
         }
         let valid: Vec<_> =

@@ -4,8 +4,10 @@
 //! steps need no names. A step stays only if it can have affected that partition. The time of the
 //! others becomes a wait for the change of leader or ISR that samples show meanwhile, or a `sleep`.
 //!
-//! Two races are decided as the history decided them:
+//! Three races are decided as the history decided them:
 //!
+//! - If the rule was broken while a request to shrink the ISR was pending, a hold keeps it pending. In the
+//!   recording, a slow restart of the controller may have done that.
 //! - If a replica was elected after all faults were healed, its own faults are healed first.
 //! - If no fault kept the new leader from fetching the lost records, a hold does.
 
@@ -17,7 +19,7 @@ use cluster::relay::{ClientAction, Message, Side};
 use history::{History, Key, Probe};
 use nemesis::Selector;
 use nemesis::steps::{InterceptArgs, intercept};
-use nemesis::{Action, Condition, DEFAULT_TIMEOUT, Step};
+use nemesis::{Action, Condition, DEFAULT_TIMEOUT, Program, Step};
 use rig::plan::Plan;
 use rig::scenario::{partitions_of, selectors_of};
 
@@ -51,6 +53,8 @@ pub(super) struct Site<'a> {
     pub(super) decisive_ns: u64,
     pub(super) old_leader: Option<&'a str>,
     pub(super) new_leader: Option<&'a str>,
+    /// The leader whose request to shrink the ISR was pending when it broke a rule.
+    pub(super) shrinking_leader: Option<&'a str>,
 }
 
 pub(super) struct Slicer<'a> {
@@ -276,6 +280,11 @@ impl<'a> Slicer<'a> {
         renumbered(self.steps)
     }
 
+    /// Returns the new name of [`Site::shrinking_leader`].
+    pub(super) fn shrinking_leader(&self) -> Option<Selector> {
+        self.nodes(&[self.site.shrinking_leader?]).pop()
+    }
+
     /// Returns the new names of the leader that was deposed and of its successor.
     pub(super) fn succession(&self) -> Option<(Selector, Selector)> {
         let [old, new] =
@@ -332,6 +341,18 @@ pub(super) fn with_late_fetch(
     );
     let late = [Action::FaultStep(hold).may_fail(), Action::Wait(BRIEF).into()];
     Some([&steps[..deposing], &late, &steps[deposing..]].concat())
+}
+
+/// Holds the requests of `leader` to change the ISR, and waits for one instead of for a smaller ISR. Returns
+/// `None` if `steps` have no such wait.
+pub(super) fn with_pending_shrink(steps: &[Step], leader: &Selector) -> Option<Vec<Step>> {
+    let is_wait = |it: &Step| matches!(it.action, Action::Await(Condition::IsrLacks(..), _));
+    let wait = steps.iter().position(is_wait)?;
+    let requests = format!("requests AlterPartition from {leader} to controllers");
+    let program = format!("try hold {requests}\ntry await {requests} intercepted\nsleep 1s");
+    let program = program.parse::<Program>().ok()?;
+    let (hold, pending) = program.steps.split_at(1);
+    Some([hold, &steps[..wait], pending, &steps[wait + 1..]].concat())
 }
 
 /// Numbers the faults that a step heals from 1, and drops the other IDs.

@@ -9,9 +9,9 @@ use checkers::diagnosis::{Cause, Diagnosis, FailedLane};
 use checkers::{Class, times_of};
 use cluster::NodeName;
 use cluster::relay::ClientAction;
-use history::History;
 use history::lane::{LanePlan, MIX};
 use history::topic_of;
+use history::{History, NodeEvent};
 use nemesis::Selector;
 use nemesis::steps::{InterceptArgs, NodeFault};
 use nemesis::{Action, Condition, DEFAULT_TIMEOUT, OffsetKind, Program, Step};
@@ -23,7 +23,9 @@ use super::convert::to_scenario;
 use super::executed::{Episode, Executed, episodes};
 use super::lane_slice::{around, lane_named, lane_of, with_faults, without_faults};
 use super::removal::is_fault;
-use super::slice::{PROBE_INTERVAL_MS, Site, Slicer, TOPIC, partition, with_late_fetch};
+use super::slice::{
+    PROBE_INTERVAL_MS, Site, Slicer, TOPIC, partition, with_late_fetch, with_pending_shrink,
+};
 use super::steps::{inject, send};
 use crate::result::Target;
 
@@ -38,7 +40,7 @@ const MAX_LANES: usize = 3;
 const FIRST_RECORDS: usize = 10;
 const CALM_RECORDS: usize = 200;
 /// Operations per second, half of which are sends.
-const RATE_PER_S: f64 = 100.0;
+pub(super) const RATE_PER_S: f64 = 100.0;
 const MAX_PRODUCERS: u32 = 3;
 const MAX_CONSUMERS: u32 = 2;
 
@@ -80,11 +82,17 @@ impl Recording<'_> {
         self.diagnoses.iter().find_map(|it| it.lane.as_ref())
     }
 
-    /// Returns the tiers. A scenario's own steps say more than its history, so it has none.
-    pub fn starts(&self) -> Vec<Vec<Scenario>> {
+    /// A scenario's own steps say more than its history.
+    pub(super) const fn needs_starts(&self) -> bool {
         let Self { plan, diagnoses, .. } = self;
         let has_other_faults = plan.cluster.app.is_some() || plan.cluster.upgrade.is_some();
-        if plan.scenario.is_some() || has_other_faults || diagnoses.is_empty() {
+        plan.scenario.is_none() && !has_other_faults && !diagnoses.is_empty()
+    }
+
+    /// Returns the tiers of scenarios that are derived from the history.
+    pub fn starts(&self) -> Vec<Vec<Scenario>> {
+        let diagnoses = self.diagnoses;
+        if !self.needs_starts() {
             return Vec::new();
         }
         let (sites, episodes) = (self.sites(), episodes(self.history));
@@ -128,8 +136,15 @@ impl Recording<'_> {
                 Some(partition) => vec![partition],
                 None => history.probed.iter().filter(is_of_lane).collect(),
             };
+            let mut logged = it.events.iter().filter_map(|index| {
+                let position = history.node_logs.binary_search_by_key(index, |it| it.index).ok()?;
+                Some(&history.node_logs[position].value)
+            });
+            let shrinking_leader =
+                logged.find(|it| it.event == NodeEvent::IsrShrink).map(|it| it.node.as_str());
             found.extend(partitions.into_iter().filter_map(|partition| {
-                let site = Site { partition, old_leader, new_leader, ..Site::default() };
+                let site =
+                    Site { partition, old_leader, new_leader, shrinking_leader, ..Site::default() };
                 Some((site, *it.events.first()?, it.decisive_event()))
             }));
         }
@@ -188,16 +203,20 @@ impl Recording<'_> {
         [likely, others]
     }
 
-    /// Returns the slice of `executed`, after one with a late fetch if the loss may need that.
+    /// Returns the slice of `executed`, after those with a pending change of the ISR or a late fetch, if the
+    /// loss may need one.
     fn slice<'a>(&self, site: &Site<'a>, executed: &[Executed]) -> Vec<Slice<'a>> {
         let start_ns = executed.first().map_or(0, |it| it.start_ns);
         let Some(slicer) = Slicer::new(self.plan, self.history, site, start_ns) else {
             return Vec::new();
         };
         let (replicas, succession) = (slicer.replicas.clone(), slicer.succession());
+        let shrinking_leader = slicer.shrinking_leader();
         let steps = slicer.slice(executed);
+        let pending = shrinking_leader.and_then(|it| with_pending_shrink(&steps, &it));
         let late = succession.and_then(|it| with_late_fetch(&steps, it));
-        let all = late.into_iter().chain([steps]).filter(|it| it.iter().any(is_fault));
+        let all =
+            pending.into_iter().chain(late).chain([steps]).filter(|it| it.iter().any(is_fault));
         all.map(|steps| Slice { partition: site.partition, replicas: replicas.clone(), steps })
             .collect()
     }
@@ -283,7 +302,7 @@ impl Recording<'_> {
     }
 
     /// Returns the scenario of `steps` on the cluster of the plan, with one partition.
-    fn scenario(&self, steps: Vec<Step>, rate_per_s: f64) -> Scenario {
+    pub(super) fn scenario(&self, steps: Vec<Step>, rate_per_s: f64) -> Scenario {
         let mut plan = self.plan.clone();
         (plan.cluster.varied_partitions, plan.cluster.fixed_placement) = (false, true);
         let is_of_mix =
@@ -298,9 +317,12 @@ impl Recording<'_> {
         queue.producers = queue.producers.min(MAX_PRODUCERS);
         queue.consumers = queue.consumers.min(MAX_CONSUMERS);
         let cause = self.diagnoses.first().and_then(|it| it.known_cause());
-        let (title, about) = ("Slice of the recording".to_owned(), cause.map(Cause::meaning));
-        let about = about.unwrap_or("Reduced from a recorded run.").to_owned();
-        Scenario { title, about, ..to_scenario(&plan, &Program { steps }) }
+        let about = cause.map_or("Reduced from a recorded run.", Cause::meaning).to_owned();
+        Scenario {
+            title: "Slice of the recording".to_owned(),
+            about,
+            ..to_scenario(&plan, &Program { steps })
+        }
     }
 }
 
@@ -343,6 +365,9 @@ fn distinct(tiers: Vec<Vec<Scenario>>) -> Vec<Vec<Scenario>> {
             is_new
         });
         all.push(new.take(MAX_STARTS).collect::<Vec<_>>());
+    }
+    for (number, start) in (1..).zip(all.iter_mut().flatten()) {
+        start.title = format!("Slice {number} of the recording");
     }
     all.retain(|tier| !tier.is_empty());
     all

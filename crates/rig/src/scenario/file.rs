@@ -32,6 +32,9 @@ pub struct Scenario {
     /// Replication rules exercised, such as `R24`.
     #[serde(default)]
     pub rules: Vec<String>,
+    /// The causes that a broken system has in it. `shrink` tries a built-in scenario first for those.
+    #[serde(default)]
+    pub exposes: Vec<String>,
     /// Description of the incident and the expected behavior.
     pub about: String,
     /// The steps; see `docs/reference/steps.md`. Empty if `options` selects the faults.

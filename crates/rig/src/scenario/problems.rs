@@ -7,6 +7,7 @@ use std::path::Path;
 use nemesis::{Step, numbered_steps};
 
 use super::file::{Expectation, Scenario};
+use super::unknown_name::UnknownName;
 use super::validate;
 use crate::plan::system::{SystemKind, parse_system};
 use crate::process::exit::Failure;
@@ -51,7 +52,7 @@ pub fn problems(text: &str) -> Vec<Problem> {
     problems.extend(
         validate::all(&scenario, &steps).into_iter().map(|(line, what)| Problem { line, what }),
     );
-    if let Some(unknown) = scenario.variants().iter().find_map(validate::unknown_name) {
+    if let Some(unknown) = scenario.variants().iter().find_map(UnknownName::find) {
         let line = unknown.span(text).and_then(|span| toml_error::line_at(text, span.start));
         problems.push(Problem { line, what: unknown.to_string() });
     }

@@ -8,6 +8,7 @@ use cluster::no_such;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::file::Scenario;
 use crate::plan::Expectation;
 use crate::plan::cause_ids::{cause_ids, meant_cause};
 
@@ -28,7 +29,7 @@ impl Kind {
     /// Returns the keys whose values are such names.
     const fn keys(self) -> &'static [&'static str] {
         match self {
-            Self::Cause => &["causes"],
+            Self::Cause => &["causes", "exposes"],
             Self::Anomaly => &["anomalies", "anomaly"],
         }
     }
@@ -41,19 +42,16 @@ pub(super) struct UnknownName {
 }
 
 impl UnknownName {
-    /// Returns the first one in a scenario's `expectations`, or else the anomaly of its `bug`.
-    pub(super) fn find<'a>(
-        expectations: impl Iterator<Item = &'a Expectation>,
-        bug: Option<&'a String>,
-    ) -> Option<Self> {
-        let mut names = Vec::new();
-        for expected in expectations {
+    /// Returns the first one in `scenario`, without its variants.
+    pub(super) fn find(scenario: &Scenario) -> Option<Self> {
+        let mut names: Vec<_> = scenario.exposes.iter().map(|name| (Kind::Cause, name)).collect();
+        for expected in scenario.expect.values() {
             if let Expectation::Invalid { anomalies, causes } = expected {
                 names.extend(causes.iter().map(|name| (Kind::Cause, name)));
                 names.extend(anomalies.iter().map(|name| (Kind::Anomaly, name)));
             }
         }
-        names.extend(bug.map(|name| (Kind::Anomaly, name)));
+        names.extend(scenario.bug.iter().map(|bug| (Kind::Anomaly, &bug.anomaly)));
         let (kind, name) =
             names.into_iter().find(|(kind, name)| !kind.known().contains(&name.as_str()))?;
         Some(Self { kind, name: name.clone() })

@@ -55,7 +55,7 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
     }
     check_topic_settings(None, &topic.config)
         .map_err(|reason| format!("`topic.config`: {reason}"))?;
-    if let Some(unknown) = unknown_name(scenario) {
+    if let Some(unknown) = UnknownName::find(scenario) {
         return Err(unknown.to_string());
     }
     let workloads = &scenario.load.workloads;
@@ -74,11 +74,6 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
     }
     let steps: Vec<(usize, Step)> = steps.iter().map(|step| (0, step.clone())).collect();
     all(scenario, &steps).into_iter().next().map_or(Ok(()), |(_, reason)| Err(reason))
-}
-
-/// Returns the first unknown cause or anomaly of a scenario, without its variants.
-pub(super) fn unknown_name(scenario: &Scenario) -> Option<UnknownName> {
-    UnknownName::find(scenario.expect.values(), scenario.bug.as_ref().map(|bug| &bug.anomaly))
 }
 
 /// Returns an error for each invalid step, with the step's number.

@@ -89,6 +89,7 @@ pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failur
             screening_attempts: args.attempts.into(),
             confirming_attempts: args.confirm.into(),
             min_rate: args.min_rate,
+            enough_steps: args.max_steps.map(usize::from),
         };
         let (found, undecided) = Box::pin(minimize(tiers, criteria, &mut trials)).await?;
         let is_complete = found.as_ref().map_or_else(|| !trials.has_ended(), |it| it.is_complete);
@@ -178,7 +179,8 @@ fn starts(
     let (plan, history, verdict) = (&incident.own_plan()?, &input.history, &input.verdict);
     let recording = Recording { plan, history, verdict, diagnoses: &diagnoses };
     let mut tiers = if incident.is_inferred() { Vec::new() } else { recording.starts() };
-    tiers.splice(..0, guided.map(|it| vec![it]));
+    let library = Some(recording.library()).filter(|it| !it.is_empty() && !incident.is_inferred());
+    tiers.splice(..0, library.into_iter().chain(guided.map(|it| vec![it])));
     tiers.extend(incident.suspected_episodes(target)?.into_iter().map(|it| vec![it]));
     Ok((tiers, recording.searched(target)))
 }
@@ -253,7 +255,7 @@ fn result_lines(
         if !starts.is_empty() || !confirmations.is_empty() {
             let advice = "If the host was busy, lower --jobs.";
             return vec![format!(
-                "INCONCLUSIVE: too few attempts had a verdict on {target}. {}",
+                "INCONCLUSIVE: no scenario reproduced {target}, but some could not be ruled out. {}",
                 if searched.ended_by.is_some() { ending } else { advice }
             )];
         }
@@ -351,7 +353,7 @@ mod tests {
             [result_lines(0.5, &target, &searched, None), undecided_lines(&searched.undecided)]
                 .concat(),
             [
-                "INCONCLUSIVE: too few attempts had a verdict on lost-write. If the host was busy, lower --jobs.",
+                "INCONCLUSIVE: no scenario reproduced lost-write, but some could not be ruled out. If the host was busy, lower --jobs.",
                 "Not ruled out, because too few attempts had a verdict: Recorded faults.",
             ]
         );

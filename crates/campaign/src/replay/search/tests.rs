@@ -5,7 +5,7 @@ use super::*;
 
 const RECORDED: &str = "load on\npartition n1 from n2\npause n3\nkill n1";
 const CRITERIA: Criteria =
-    Criteria { screening_attempts: 4, confirming_attempts: 10, min_rate: 0.5 };
+    Criteria { screening_attempts: 4, confirming_attempts: 10, min_rate: 0.5, enough_steps: None };
 
 struct Model {
     /// Maps steps to the percentage of attempts that reproduce.

@@ -160,3 +160,15 @@ fn missed_deadline_of_a_lane_may_be_shown_by_any_traffic() {
     assert!(searched("stuck-replica").is_empty());
     assert_eq!(searched("G1a"), ["lane.rule"]);
 }
+
+#[test]
+fn pending_shrink_replaces_the_wait_for_its_result() {
+    let steps = |text: &str| text.parse::<Program>().unwrap().steps;
+    let leader = Selector::Node(NodeName::new(1));
+    let expected = "try hold requests AlterPartition from n1 to controllers\npause n2\n\
+                    try await requests AlterPartition from n1 to controllers intercepted\n\
+                    sleep 1s\nkill n1";
+    let recorded = steps("pause n2\nawait isr of t-0 lacks n2\nkill n1");
+    assert_eq!(with_pending_shrink(&recorded, &leader), Some(steps(expected)));
+    assert_eq!(with_pending_shrink(&steps("pause n2\nkill n1"), &leader), None);
+}
