@@ -2,14 +2,20 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 
 use super::OutputArgs;
 
 /// Arguments of `bisect`.
 #[derive(Debug, Args)]
+#[command(group(
+    ArgGroup::new("follow_up")
+        .args(["baseline", "commits"])
+        .multiple(true)
+        .conflicts_with_all(["fix", "git", "confidence", "max_attempts"])
+))]
 pub(crate) struct BisectArgs {
-    /// A finding of the nights, a failed run, or a scenario.
+    /// A finding of the nights, a failed run, or a scenario. A follow-up also takes a history.
     #[arg(value_name = "FINDING|RUN|SCENARIO")]
     pub(crate) subject: String,
     /// Builds or releases to search, oldest first, e.g. highwater@./old,highwater@./new.
@@ -18,6 +24,21 @@ pub(crate) struct BisectArgs {
     /// that had it. A single build is only judged: the exit code is 1 if it has the defect.
     #[arg(long, value_delimiter = ',', value_name = "SYSTEMS")]
     pub(crate) systems: Vec<String>,
+    /// Follow the failure up: find a short test, run it on this release, and search the commits.
+    ///
+    /// The last of --systems is the build that has failed.
+    #[arg(long, value_name = "SYSTEM")]
+    pub(crate) baseline: Option<String>,
+    /// Follow the failure up, and search these commits of the checkout in --systems.
+    ///
+    /// With --baseline, the default is those since the tag of its version, or else the last 64.
+    #[arg(long, value_name = "GOOD[..BAD]")]
+    pub(crate) commits: Option<String>,
+    /// Shell command that builds a commit, in a clone of the checkout.
+    ///
+    /// Defaults to `./gradlew clean jar` or `cargo build --release`, if the checkout is for one of those.
+    #[arg(long, value_name = "COMMAND", requires = "follow_up")]
+    pub(crate) build: Option<String>,
     /// Search for the fix: in the later Kafka releases or, with --git, in the later commits.
     #[arg(long)]
     pub(crate) fix: bool,

@@ -109,6 +109,10 @@ pub(crate) enum Command {
     /// Measures how often the defect reproduces, and repeats each build often enough for the
     /// required confidence. Exits with 0 if it found the change, and otherwise with 2. See
     /// docs/bisect.md.
+    ///
+    /// With --baseline or --commits, it follows a failure up: it says what broke, whose defect that
+    /// is and which commit brought it, and writes a test. Exits with 2 if an answer is open. See
+    /// docs/follow-up.md.
     Bisect(Box<bisect::BisectArgs>),
     /// Convert another tool's history to Highwater's format.
     ///

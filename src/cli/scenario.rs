@@ -55,7 +55,7 @@ pub(crate) enum ScenarioCommand {
 #[derive(Debug, Args)]
 #[command(mut_args(hide_unless_listed))]
 pub(crate) struct ScenarioArgs {
-    /// Scenarios to run: all, NAME, NAME/VARIANT or a .toml file.
+    /// Scenarios to run: all, NAME, NAME/VARIANT, a .toml file, a pattern with * or a directory.
     #[arg(required_unless_present = "plan", value_name = "NAME")]
     pub(crate) names: Vec<String>,
     /// The plans that a campaign passes to its child process.
@@ -64,6 +64,9 @@ pub(crate) struct ScenarioArgs {
     /// Number of scenarios to run concurrently.
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: u16,
+    /// Print the runs and their duration, then exit.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
     /// Store the results in DIR/scenario-NAME.
     #[arg(long, default_value = "results", value_name = "DIR")]
     pub(crate) results: PathBuf,

@@ -1,6 +1,8 @@
 //! Replaces the parser's suggestion where a common mistake has a better answer than the most similar
 //! name.
 
+use std::path::Path;
+
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, Error};
 use rig::scenario::source_of;
@@ -16,6 +18,9 @@ fn tip(command: &str, word: &str) -> Option<String> {
              `highwater nightly init` writes a suite"
                 .into(),
         ),
+        ("nightly", _) if Path::new(word).extension().is_some_and(|it| it == "toml") => {
+            Some(format!("to run that suite, use 'highwater nightly {word}'"))
+        }
         (_, "episodes") => Some("the rhythm that makes episodes is 'incidents'".into()),
         (_, "--nodes" | "--node-count") => {
             Some("the number of brokers is set by '--brokers'".into())
@@ -53,6 +58,7 @@ mod tests {
         for (line, expected, misleading) in [
             ("nightly --system kafka", "nightly init", "--system-config"),
             ("test --nemesis-rhythm episodes", "is 'incidents'", "similar"),
+            ("nightly run a.toml", "'highwater nightly a.toml'", "similar"),
             ("test --nodes 5", "'--brokers'", "--node-log"),
             ("test zombie-leader", "scenario run zombie-leader", "similar"),
             ("scenario zombie-leader", "scenario run zombie-leader", "similar"),

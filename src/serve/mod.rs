@@ -243,8 +243,11 @@ async fn run(State(site): State<Arc<Site>>, AtPath(name): AtPath<String>) -> Res
         let goes_on = verdict.is_none() && rows::is_going_on(run.path());
         let verdict =
             verdict.unwrap_or_else(|| checkers::judge(&history, &checkers::Options::default()));
-        let known =
-            if goes_on { Vec::new() } else { notices(&history, &verdict, Some(run.path())) };
+        let known = if goes_on {
+            report::Notices::default()
+        } else {
+            notices(&history, &verdict, Some(run.path()))
+        };
         page_of_run(&run, &history, &verdict, &with_defects(known, &run, &verdict), goes_on)
     })
     .await

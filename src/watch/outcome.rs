@@ -76,7 +76,12 @@ pub(crate) fn conclude(
     shown.stats.partition_availability.clear();
     let mut report = format!(
         "{title}\n{}{}\nfiles    {}\nreport   {}\n",
-        verdict_report(&shown, &diagnoses, &[], Shown::FirstOf("see verdict.json")),
+        verdict_report(
+            &shown,
+            &diagnoses,
+            &report::Notices::default(),
+            Shown::FirstOf("see verdict.json")
+        ),
         text::report(&status, started_at),
         dir.display(),
         page_path.display(),

@@ -27,7 +27,7 @@ const SUITE: &str = "systems = 'highwater@./build'\nscenarios = 'restart.toml'";
 pub(crate) const DAMAGE: &str = r#"for log in t-0/*.log; do [ -f "$log" ] && : > "$log"; done"#;
 
 /// Writes a build that runs `damage` in its data directory before each start.
-fn write_build(path: &Path, damage: &str) {
+pub(crate) fn write_build(path: &Path, damage: &str) {
     let script =
         format!("#!/bin/sh\n(cd \"${{3%/*}}/../data\" && {damage})\nexec '{PROGRAM}' \"$@\"\n");
     fs::write(path, script).expect("the directory is writable");

@@ -163,7 +163,7 @@ pub(crate) fn finding_is_explained_bisected_and_accepted_from_its_artifact() {
         ("details", 0, "FAILED: 1 new finding"),
         ("rerun", 1, "lost-write"),
         ("test", 1, "lost-write"),
-        ("bisect", 0, &format!("{culprit} is the first")),
+        ("bisect", 0, &format!("commit {culprit:.12} \"")),
         ("accept", 0, "highwater/known-issues.toml"),
     ] {
         let text = fork.run("laptop", &command(label), code);

@@ -32,6 +32,7 @@ mod existing_cluster;
 mod failpoints;
 mod features;
 mod findings;
+mod follow_up;
 mod fork_workflow;
 mod gateway;
 mod guide;
@@ -345,6 +346,11 @@ fn findings_of_nights() -> Vec<Trial> {
             "findings::defect_of_the_baseline_passes_until_the_baseline_is_fixed",
             &[Namespaces, Chromium, OneCore],
             findings::defect_of_the_baseline_passes_until_the_baseline_is_fixed,
+        ),
+        trial(
+            "follow_up::failed_run_gets_its_owner_commit_and_test",
+            &[Namespaces, Need::Git, OneCore],
+            follow_up::failed_run_gets_its_owner_commit_and_test,
         ),
         trial(
             "fork_workflow::finding_is_explained_bisected_and_accepted_from_its_artifact",

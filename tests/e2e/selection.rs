@@ -53,6 +53,7 @@ const EXISTING_CLUSTERS: &[&str] =
 const NIGHTS: &[&str] = &[
     "crates/campaign/src/bisect",
     "crates/campaign/src/findings",
+    "crates/campaign/src/follow_up",
     "crates/campaign/src/night",
     "crates/campaign/src/reporting",
     "crates/campaign/src/runner",
@@ -79,6 +80,7 @@ pub(crate) const SUBJECTS: &[(&str, &[&str])] = &[
     ("existing_cluster", EXISTING_CLUSTERS),
     ("features", &["crates/campaign/src/replay", "crates/rig/src/plan"]),
     ("findings", NIGHTS),
+    ("follow_up", NIGHTS),
     ("guide", &["crates/report/src", "docs/examples", "docs/guide.md", "src/cli"]),
     ("harmless", &["crates/rig/src/plan", "crates/rig/src/process"]),
     ("hooks", EXISTING_CLUSTERS),

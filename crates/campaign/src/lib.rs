@@ -2,7 +2,9 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `night/`, `bisect/`, `prove/`, `hunt/`, `comparison/`, `replay/`, `track_record/` | the commands |
+//! | `night/` | the nightly runs |
+//! | `follow_up/` | finds a failure's owner, commit and test |
+//! | `bisect/`, `prove/`, `hunt/`, `comparison/`, `replay/`, `track_record/` | the other commands |
 //! | `rounds/` | sessions of rounds on one cluster |
 //! | `runner/` | executes jobs in child processes |
 //! | `code_coverage/` | which of Kafka's code the runs have executed |
@@ -24,6 +26,7 @@ pub mod comparison;
 mod diagnosis;
 mod directories;
 pub mod findings;
+pub mod follow_up;
 pub mod hunt;
 pub mod known;
 pub mod migrate;

@@ -13,6 +13,7 @@ pub mod figures;
 #[allow(dead_code, reason = "the tests of the diagnosis use the rest")]
 mod fixture;
 pub mod inputs;
+mod notices;
 pub mod offset_events;
 pub mod page;
 mod permissions;
@@ -26,3 +27,5 @@ mod timeline_event;
 mod transaction_events;
 mod unsafe_configs;
 pub mod verdict_summary;
+
+pub use notices::Notices;

@@ -22,6 +22,7 @@ use self::brief::brief_report;
 use self::invalid::invalid_summary;
 use self::rows::{Named, risky_state_rows};
 use self::stats::stats_report;
+use crate::Notices;
 use crate::explain::{Diagnosis, diagnose_run, diagnosis_report};
 use crate::fault_context::time_with_fault;
 use crate::permissions::{example_text, occurrences};
@@ -48,13 +49,12 @@ pub enum Shown<'a> {
     All,
 }
 
-/// Formats the report of a stored run, with a sentence on each `known` issue. Shows every detail if
-/// `all` is set.
+/// Formats the report of a stored run, with every detail if `all` is set.
 pub fn run_report(
     run: &RunDir,
     test: &TestFile,
     verdict: &Verdict,
-    known: &[String],
+    notices: &Notices,
     all: bool,
 ) -> String {
     let path = near(run.path());
@@ -81,13 +81,13 @@ pub fn run_report(
     }
     let diagnoses = diagnose_run(run, verdict);
     let shown = if all { Shown::All } else { Shown::FirstOf(&show_all) };
-    let body = verdict_report(verdict, &diagnoses, known, shown);
+    let body = verdict_report(verdict, &diagnoses, notices, shown);
     let report = run_header(test, verdict, false, all) + &body + &footer(false);
     if all || verdict.valid != Validity::False || report.lines().count() <= MAX_INVALID_LINES {
         return report;
     }
     run_header(test, verdict, true, all)
-        + &invalid_summary(verdict, &diagnoses, known)
+        + &invalid_summary(verdict, &diagnoses, notices)
         + &footer(true)
 }
 
@@ -166,14 +166,14 @@ fn skipped_faults(faults: &BTreeMap<FaultKind, String>) -> String {
 pub fn verdict_report(
     verdict: &Verdict,
     diagnoses: &[Diagnosis],
-    known: &[String],
+    notices: &Notices,
     shown: Shown,
 ) -> String {
     // Imported broker logs can have findings although the clients' records are valid.
     if let (Shown::FirstOf(rest), Validity::True, []) = (shown, verdict.valid, diagnoses) {
         return format!("{}\n  more details: {rest}\n", valid_report(verdict, 2));
     }
-    let mut text = format!("\n{}\n{}", headline(verdict), known_issues(known));
+    let mut text = format!("\n{}\n{}", headline(verdict), notice_lines(notices));
     let open = verdict.checkers.iter().filter(|(_, result)| result.valid != Validity::True);
     let (first, rest): (Vec<_>, Vec<_>) =
         open.partition(|(name, _)| HOST_CHECKERS.contains(&name.as_str()));
@@ -240,9 +240,12 @@ pub fn headline(verdict: &Verdict) -> String {
     format!("\x1b[1;{colour}m{label}\x1b[0m: {}", verdict.headline())
 }
 
-/// Formats the sentences on known issues, which follow the headline.
-pub fn known_issues(sentences: &[String]) -> String {
-    sentences.iter().map(|it| wrapped(&format!("known issue: {it}"), 2) + "\n").collect()
+/// Formats the lines that follow the headline. The command is never wrapped, so that it can be copied.
+pub fn notice_lines(Notices { known_issues, not_known, next }: &Notices) -> String {
+    let known = known_issues.iter().map(|it| format!("known issue: {it}"));
+    let sentences = known.chain(not_known.iter().map(|it| format!("not known: {it}")));
+    let lines = sentences.map(|it| wrapped(&it, 2));
+    lines.chain(next.iter().map(|it| format!("  next: {it}"))).map(|it| it + "\n").collect()
 }
 
 /// Formats the verdict's warnings, one paragraph each.

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use campaign::Conclusion;
 use campaign::bisect::{Options, Subject, bisect as search};
+use campaign::follow_up::{Inquiry, Request};
 use campaign::migrate::BISECTION;
 use rig::plan::system::SystemChoice;
 use rig::process::console::Console;
@@ -23,6 +24,9 @@ const GIT_SKIP: u8 = 125;
 const GIT_ABORT: u8 = 128;
 
 pub(super) fn bisect(args: &BisectArgs) -> Result<Exit, Failure> {
+    if args.baseline.is_some() || args.commits.is_some() {
+        return follow_up(args);
+    }
     if args.git && args.systems.len() != 1 {
         return Err(Failure::usage("--git judges one build; give --systems only that one"));
     }
@@ -83,6 +87,30 @@ pub(super) fn bisect(args: &BisectArgs) -> Result<Exit, Failure> {
         None if args.git => Err(Failure::internal("interrupted before the build was judged")),
         _ => Ok(Exit::Unknown),
     }
+}
+
+fn follow_up(args: &BisectArgs) -> Result<Exit, Failure> {
+    can_store_in(&args.results)?;
+    let request = Request {
+        subject: &args.subject,
+        results: &args.results,
+        systems: &args.systems,
+        baseline: args.baseline.as_deref(),
+        commits: args.commits.as_deref(),
+        build_command: args.build.as_deref(),
+        jvm_options: &args.jvm_option,
+        jobs: args.jobs.map(usize::from),
+    };
+    let inquiry = Inquiry::open(&request)?;
+    let console = Console::begin(&args.output, Some(inquiry.dir()))
+        .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
+    info!("the follow-up is stored in {}", inquiry.dir().display());
+    let answers = runtime()?.block_on(async { inquiry.run(&Interrupts::watch()?).await })?;
+    match args.output.format {
+        Format::Json => print_json(&answers)?,
+        Format::Human => console.print(&answers.text())?,
+    }
+    Ok(if answers.is_complete() { Exit::Valid } else { Exit::Unknown })
 }
 
 /// Translates `code` if this process is a step of `git bisect run`, which takes every other code

@@ -1,16 +1,17 @@
 //! `highwater compare`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
+use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use campaign::comparison::{
-    Column, Comparison, Sample, compare as side_by_side, directory_names, markdown, sample, text,
+    Column, Comparison, Sample, compare as side_by_side, directory_names, markdown, page, sample,
+    text,
 };
 use campaign::migrate::COMPARISON;
 use campaign::night::{entries, stored_report};
-use campaign::{Job, Outcome, Timeout, run_one};
+use campaign::{Job, Outcome, Timeout, run_one, write_file};
 use checkers::Validity;
 use rig::plan::fresh_seed;
 use rig::plan::patch::PlanPatch;
@@ -19,9 +20,11 @@ use rig::plan::system::parse_system;
 use rig::process::console::{Console, print, print_notice};
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
-use rig::run::store::{self, RunDir, can_store_in, write_json};
+use rig::process::quoting::shell_path;
+use rig::run::store::{self, RunDir, can_store_in, near, write_json};
 use tracing::info;
 
+use super::preview::preview;
 use super::runtime;
 use crate::cli::{CompareArgs, Format, given_flags};
 
@@ -30,7 +33,8 @@ const WARM_UP: Duration = Duration::from_secs(20);
 
 /// Prints a comparison of stored runs, or of new runs of one plan on several systems.
 pub(super) fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
-    if args.test.print_plan || args.test.print_scenario {
+    let starts_runs = if args.scenarios { !args.stored } else { args.runs.is_empty() };
+    if args.test.print_scenario || (args.test.print_plan && !starts_runs) {
         return Err(Failure::usage(
             "a comparison has several plans; print one with `highwater test`",
         ));
@@ -146,6 +150,12 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
     let plan = plans.first().ok_or_else(|| Failure::usage("--systems: name at least one"))?;
     args.test.patch.warn_of_unused(plan);
     let patches = own.common_to(&plans).for_systems(&args.systems)?;
+    if args.test.print_plan {
+        let runs = args.systems.iter().zip(&plans).flat_map(|(system, plan)| {
+            (seed..).take(args.seeds.into()).map(move |it| (format!("{system}, seed {it}"), plan))
+        });
+        return preview(runs, 1, args.test.output.format);
+    }
     can_store_in(&args.test.results)?;
     let dir = RunDir::create_beside(
         &args.test.results,
@@ -155,6 +165,7 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
     info!("seed {seed}; the runs are stored in {}", dir.path().display());
     let timeout = Timeout::of_plan(plan);
+    let mut first_invalid = None;
     let columns = runtime()?.block_on(async {
         let interrupts = Interrupts::watch()?;
         let mut columns: Vec<Column> = args
@@ -182,6 +193,9 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
                 let run = store::newest(&record.dir).ok_or_else(|| Failure::internal(failure))?;
                 let sample = sample(&run)?;
                 info!("{}, seed {seed}: {}", column.name, sample.verdict);
+                if sample.verdict == Validity::False {
+                    first_invalid.get_or_insert(run);
+                }
                 column.samples.push(sample);
             }
         }
@@ -194,10 +208,17 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
         comparison.warnings.push(warning.to_owned());
     }
     write_json(&dir.path().join("comparison.json"), &COMPARISON.stamp(&comparison))?;
-    let page = dir.path().join("comparison.md");
-    fs::write(&page, markdown(&comparison))
-        .map_err(|error| Failure::internal(format!("{}: {error}", page.display())))?;
-    console.print(&render(args, &comparison)?)?;
+    write_file(&dir.path().join("comparison.md"), &markdown(&comparison))?;
+    let report = dir.path().join("comparison.html");
+    write_file(&report, &page(&comparison))?;
+    let mut text = render(args, &comparison)?;
+    if args.test.output.format == Format::Human && !args.markdown {
+        let _ = write!(text, "\nreport   {}\n", near(&report).display());
+        if let Some(run) = first_invalid {
+            let _ = writeln!(text, "explain  highwater explain {}", shell_path(&near(run.path())));
+        }
+    }
+    console.print(&text)?;
     let verdicts = columns.iter().flat_map(|column| &column.samples).map(|it| it.verdict);
     let is_interrupted = columns.iter().any(|it| it.samples.len() < usize::from(args.seeds));
     Ok(worst(verdicts.chain(is_interrupted.then_some(Validity::Unknown))).into())

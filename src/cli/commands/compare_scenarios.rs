@@ -28,7 +28,7 @@ use crate::known_issues::known_of;
 const FLAGS: &str = "scenarios rounds systems resume stored jobs accept markdown backend \
     client system-config topic-config kafka-home kafka-image program stock-timeouts stock-jvm jvm-option \
     ready-limit probe-interval probe-jitter recovery-limit keep-data seed name results format quiet \
-    verbose";
+    verbose print-plan";
 
 pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
     validate(args)?;
@@ -57,6 +57,15 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
     let seed = args.test.patch.run.seed.unwrap_or_else(fresh_seed);
     let plans = patches.into_iter().map(|flags| plans(args, flags, seed, &scenarios));
     let plans = plans.collect::<Result<Vec<_>, _>>()?;
+    if args.test.print_plan {
+        let runs = args.systems.iter().zip(&plans).flat_map(|(system, (plans, _))| {
+            scenarios
+                .iter()
+                .zip(plans)
+                .map(move |(it, plan)| (format!("{system}, {}", it.name), plan))
+        });
+        return super::preview::preview(runs, args.jobs, args.test.output.format);
+    }
     let dir = directory(args)?;
     // The report that is there will be replaced.
     stored_file::read_if_intact::<IgnoredAny>(COMPARED_SCENARIOS, &dir.join("scenarios.json"))?;
@@ -144,8 +153,9 @@ fn plans(
     flags.cluster.fixed_placement = Some(true);
     (flags.run.seed, flags.run.record_states) = (Some(seed), Some(true));
     let cluster = cluster_of(&flags)?;
-    let build = (!args.stored).then(|| Build::of(&cluster)).transpose()?;
-    if !args.stored {
+    let will_run = !args.stored && !args.test.print_plan;
+    let build = will_run.then(|| Build::of(&cluster)).transpose()?;
+    if will_run {
         flags
             .workload
             .client

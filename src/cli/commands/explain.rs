@@ -14,7 +14,7 @@ use report::explain::{
     overview_report, subjects,
 };
 use report::plain_text::{sanitized, shell_path};
-use report::terminal::{headline, known_issues, warnings};
+use report::terminal::{headline, notice_lines, warnings};
 use rig::process::console::print;
 use rig::process::exit::{Exit, Failure};
 use rig::run::input::Input;
@@ -85,7 +85,7 @@ fn frame(input: &Input, overview: Option<&Overview>) -> (String, String) {
     let Input { history, verdict, .. } = input;
     let warnings = Some(warnings(verdict)).filter(|it| !it.is_empty());
     let warnings = warnings.map(|it| format!("\n{it}")).unwrap_or_default();
-    let head = format!("{}\n{}", headline(verdict), known_issues(&notices_of(input)));
+    let head = format!("{}\n{}", headline(verdict), notice_lines(&notices_of(input)));
     match overview.map(|it| (it, overview_report(it))) {
         Some((overview, summary)) if history.operations.is_empty() => {
             let files =
@@ -189,7 +189,7 @@ pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
         subjects.into_iter().map(|it| explain::explain(&context, it)).collect();
     let overview = if selector.is_none() { overview_of(&input, Some(&diagnoses))? } else { None };
     if args.format == Format::Json {
-        print_json(&entries(explanations, overview, notices_of(&input)))?;
+        print_json(&entries(explanations, overview, notices_of(&input).known_issues))?;
     } else {
         let (head, mut tail) = frame(&input, overview.as_ref());
         let started_ns = history.source.info.started_ns;

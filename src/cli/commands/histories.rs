@@ -8,6 +8,7 @@ use std::path::Path;
 use campaign::known::notices;
 use checkers::{CustomChecker, Options, StoredChecker, Validity, judge};
 use import::to_jepsen;
+use report::Notices;
 use report::explain::{Diagnosed, diagnose_with_configs};
 use report::inputs::inputs_report;
 use report::terminal::{Shown, verdict_report};
@@ -35,7 +36,8 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {
         let run_dir = input.run_dir.as_ref().map(RunDir::path);
         let diagnoses =
             if is_quiet { Vec::new() } else { diagnose_with_configs(&history, &verdict, run_dir) };
-        let known = if is_quiet { Vec::new() } else { notices(&history, &verdict, run_dir) };
+        let known =
+            if is_quiet { Notices::default() } else { notices(&history, &verdict, run_dir) };
         let name = if inputs.len() > 1 { format!("{}: ", input.name) } else { String::new() };
         if is_quiet {
             print(&format!("{name}{}", verdict.valid))?;
@@ -48,7 +50,11 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {
     }
     let results: Vec<_> = verdicts
         .iter()
-        .map(|(verdict, diagnoses, known_issues)| Diagnosed { diagnoses, known_issues, verdict })
+        .map(|(verdict, diagnoses, Notices { known_issues, .. })| Diagnosed {
+            diagnoses,
+            known_issues,
+            verdict,
+        })
         .collect();
     match (args.format, results.as_slice()) {
         (Format::Json, [only]) => print_json(only)?,

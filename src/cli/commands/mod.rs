@@ -16,6 +16,7 @@ mod image;
 pub(super) mod lists;
 mod nightly;
 mod packaging;
+mod preview;
 mod prove;
 mod repetition;
 mod replay;

@@ -43,10 +43,10 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit, Failure> {
 }
 
 fn known_of(input: &Input) -> Known {
-    let sentences = notices_of(input);
+    let notices = notices_of(input);
     match &input.run_dir {
-        Some(run) => with_defects(sentences, run, &input.verdict),
-        None => Known { sentences, ..Known::default() },
+        Some(run) => with_defects(notices, run, &input.verdict),
+        None => Known { notices, ..Known::default() },
     }
 }
 

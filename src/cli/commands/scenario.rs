@@ -5,7 +5,6 @@ use std::fs;
 use std::ops::ControlFlow::Continue;
 use std::path::{Path, PathBuf};
 
-use campaign::known::notices_of_run;
 use campaign::{plan_job, repeat};
 use report::page::leave_page;
 use report::terminal::run_report;
@@ -26,7 +25,7 @@ use serde::Serialize;
 use tracing::info;
 
 use crate::cli::{Format, ScenarioArgs, ScenarioCommand};
-use crate::known_issues::known_of;
+use crate::known_issues::{known_of, notices_for};
 
 pub(super) fn dispatch(command: &ScenarioCommand) -> Result<Exit, Failure> {
     match command {
@@ -121,6 +120,11 @@ fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
     };
     if let [only] = planned.as_slice() {
         args.patch.warn_of_unused(&only.plan);
+    }
+    if args.dry_run {
+        let runs = planned.iter().filter(|it| !matches!(it.expected, Expectation::Unsupported(_)));
+        let runs = runs.map(|it| (it.name.clone(), &it.plan));
+        return super::preview::preview(runs, args.jobs, args.output.format);
     }
     let (mut plans, mut results) = (Vec::new(), Vec::new());
     for PlannedScenario { name, expected, plan } in planned {
@@ -312,7 +316,7 @@ impl Batch<'_> {
                 && (self.plans.len() == 1 || !is_expected)
             {
                 let (test, all) = (run_dir.read_test()?, output.verbose > 0);
-                let known = notices_of_run(run_dir, &verdict);
+                let known = notices_for(run_dir, &verdict);
                 self.console.print(&run_report(run_dir, &test, &verdict, &known, all))?;
             }
         }

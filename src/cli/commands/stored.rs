@@ -3,11 +3,12 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use campaign::known::{notices, notices_of_run};
+use campaign::known::notices;
 use campaign::migrate::REPORT;
 use campaign::night::stored_report;
 use campaign::reporting::Extent;
 use checkers::{Verdict, counted};
+use report::Notices;
 use report::explain::{diagnose, diagnose_run};
 use report::offset_events::{PartitionOffset, events_at, offset_report};
 use report::plain_text::sanitized;
@@ -22,6 +23,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::cli::{Format, RunsArgs, ShowArgs, campaigns};
+use crate::known_issues::notices_for;
 
 /// Lists the stored runs and campaigns, or the runs of one campaign.
 pub(super) fn runs(args: &RunsArgs) -> Result<Exit, Failure> {
@@ -164,14 +166,14 @@ pub(super) fn show(args: &ShowArgs) -> Result<Exit, Failure> {
             "test": null,
             "verdict": verdict,
             "diagnoses": diagnoses,
-            "known_issues": known,
+            "known_issues": known.known_issues,
         }))?,
     }
     Ok(Exit::Valid)
 }
 
-/// Returns a sentence on each known issue of Kafka that `input` shows.
-pub(super) fn notices_of(input: &Input) -> Vec<String> {
+/// Says which violations of `input` are known issues of Kafka.
+pub(super) fn notices_of(input: &Input) -> Notices {
     notices(&input.history, &input.verdict, input.run_dir.as_ref().map(RunDir::path))
 }
 
@@ -191,7 +193,7 @@ fn show_campaign(campaign: &CampaignDir, args: &ShowArgs) -> Result<Exit, Failur
 fn show_run(run: &RunDir, args: &ShowArgs) -> Result<Exit, Failure> {
     let test = run.read_test().map_err(bad_data)?;
     let verdict = run.read_verdict().map_err(bad_data)?;
-    let known = verdict.as_ref().map(|it| notices_of_run(run, it)).unwrap_or_default();
+    let known = verdict.as_ref().map(|it| notices_for(run, it)).unwrap_or_default();
     if args.format == Format::Json {
         let diagnoses = verdict.as_ref().map(|it| diagnose_run(run, it)).unwrap_or_default();
         print_json(&json!({
@@ -199,7 +201,7 @@ fn show_run(run: &RunDir, args: &ShowArgs) -> Result<Exit, Failure> {
             "test": test,
             "verdict": verdict,
             "diagnoses": diagnoses,
-            "known_issues": known,
+            "known_issues": known.known_issues,
         }))?;
         return Ok(Exit::Valid);
     }

@@ -322,14 +322,14 @@ fn conclude(
     run_dir.write_verdict(verdict)?;
     let known = known_of(run_dir, verdict);
     leave_page(run_dir, verdict, &known);
-    let known = known.sentences;
+    let known = known.notices;
     if !test.plan.keep_data && verdict.valid == Validity::True {
         run_dir.remove_data();
     }
     match options.output.format {
         Format::Json => super::stored::print_json(&Diagnosed {
             diagnoses: &diagnose_run(run_dir, verdict),
-            known_issues: &known,
+            known_issues: &known.known_issues,
             verdict,
         })?,
         Format::Human if options.output.quiet => console.print(&format!("{}", verdict.valid))?,

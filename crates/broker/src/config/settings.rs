@@ -355,6 +355,9 @@ fn file(text: &str) -> Result<Option<PathBuf>, &'static str> {
 /// Parses `seeded.bugs`, which is accepted only in builds with the `seeded-bugs` feature.
 fn seeded_bugs(reader: &mut Reader) -> Vec<replication::seeded::Bug> {
     if !cfg!(feature = "seeded-bugs") {
+        if !reader.take_where(|name| name == "seeded.bugs").is_empty() {
+            reader.problem("seeded.bugs needs a build with `--features seeded-bugs`".to_owned());
+        }
         return Vec::new();
     }
     let named = |name: &str| replication::seeded::Bug::named(name.trim());

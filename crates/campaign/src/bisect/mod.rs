@@ -3,18 +3,15 @@
 //! | file | purpose | pure |
 //! |---|---|---|
 //! | `subject.rs` | what to run on each build, and what counts as a reproduction | reads runs |
-//! | `releases.rs` | the Kafka releases to search by default | yes |
 //! | `attempts.rs` | runs the attempts, and stores the result | no |
 //! | `result.rs` | the result, and its description | yes |
 
 mod attempts;
-mod releases;
 mod result;
 mod subject;
 
 pub(crate) use attempts::{Attempted, Batch};
 pub use attempts::{Options, bisect};
-pub(crate) use releases::is_release;
-pub use releases::last_release_up_to;
 pub use result::Bisection;
 pub use subject::Subject;
+pub(crate) use subject::{repeatable, repeatable_plan};

@@ -6,7 +6,7 @@ use report::table::{Format, Table};
 use serde::{Deserialize, Serialize};
 
 use crate::result::Rate;
-use crate::result::bisection::{Conclusion, Search, Standing, Step};
+use crate::result::bisection::{Conclusion, Search, Step};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Bisection {
@@ -47,11 +47,9 @@ impl Bisection {
             .columns(["build", "result"])
             .numbers(["reproduced", "passed", "inconclusive"])
             .columns(["note"]);
-        for (trial, standing) in self.search.builds.iter().zip(self.search.standings()) {
-            if standing == Standing::Undecided && trial.attempts() == 0 {
-                continue;
-            }
-            let mut row = vec![trial.system.clone(), standing.name().to_owned()];
+        for (trial, result) in self.search.builds.iter().zip(self.search.results()) {
+            let Some(result) = result else { continue };
+            let mut row = vec![trial.system.clone(), result.to_owned()];
             row.extend(
                 [trial.reproduced, trial.passed, trial.inconclusive].map(|it| it.to_string()),
             );

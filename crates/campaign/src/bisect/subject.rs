@@ -12,9 +12,9 @@ use rig::run::store::{self, RunDir};
 use rig::scenario::{self, Scenario};
 use rig::systems::SystemFlag;
 
-use super::releases;
 use crate::diagnosis::all_findings;
 use crate::findings::{FollowUp, Register, Tracked, digest, is_digest};
+use crate::known::releases_around;
 use crate::result::{LOST_WRITE, Rate, Target};
 use crate::track_record;
 use checkers::diagnosis::{DefectId, Identified};
@@ -80,8 +80,13 @@ impl Subject {
         if let Some(follow_up) = finding.follow_up.as_ref().filter(|it| it.own.trial.is_bad()) {
             let test = follow_up.test.filter(|it| !it.is_whole && !follow_up.runs_test);
             let runs_test = test.is_some() || follow_up.runs_test;
-            let subject = Self::of_follow_up(results, &finding.id, follow_up, runs_test)?;
-            let measured = test.map_or_else(|| follow_up.own.trial.rate(), |it| it.rate);
+            let subject = if runs_test {
+                Self::of_test(follow_up, &results.join(FollowUp::test_file(&finding.id)))?
+            } else {
+                Self::of_followed(follow_up, repeatable_plan(&follow_up.stored_run(results)?)?)
+            };
+            let own = Rate::sum([follow_up.own.trial.rate(), follow_up.own_runs]);
+            let measured = test.map_or(own, |it| it.rate);
             return Ok(Self { measured, ..subject });
         }
         let names = finding.merged.iter().chain([&finding.name]);
@@ -90,24 +95,17 @@ impl Subject {
         Ok(Self { is_unexpected: true, ..Self::of_run(&finding.stored_run(results)?, target)? })
     }
 
-    /// Returns the followed run of the finding `id`, or with `runs_test` its regression test.
-    pub(crate) fn of_follow_up(
-        results: &Path,
-        id: &str,
-        follow_up: &FollowUp,
-        runs_test: bool,
-    ) -> Result<Self, Failure> {
-        let defects = follow_up.defects.iter().map(|it| DefectId::parse(it)).collect();
-        let target = Target { defects, ..Target::default() };
-        if !runs_test {
-            let subject = Self::of_run(&follow_up.stored_run(results)?, Some(target))?;
-            return Ok(Self { is_unexpected: true, ..subject });
-        }
-        let file = results.join(FollowUp::test_file(id));
+    /// Returns the `plan` of the run that `follow_up` repeats.
+    pub(crate) fn of_followed(follow_up: &FollowUp, plan: Plan) -> Self {
+        Self { is_unexpected: true, ..Self::new(Source::Run(Box::new(plan)), target_of(follow_up)) }
+    }
+
+    /// Returns the regression test of `follow_up`, which is in `file`.
+    pub(crate) fn of_test(follow_up: &FollowUp, file: &Path) -> Result<Self, Failure> {
         let scenario = scenario::find(&[file.to_string_lossy().into_owned()])?.into_iter().next();
         let scenario =
             scenario.ok_or_else(|| Failure::bad_data(format!("{} is empty", file.display())))?;
-        Ok(Self::new(Source::Scenario(Box::new(scenario)), target))
+        Ok(Self::new(Source::Scenario(Box::new(scenario)), target_of(follow_up)))
     }
 
     fn new(source: Source, target: Target) -> Self {
@@ -131,21 +129,8 @@ impl Subject {
     }
 
     fn of_run(run: &RunDir, target: Option<Target>) -> Result<Self, Failure> {
-        let name = run.path().display();
-        let mut plan = run.read_test().map_err(|it| Failure::bad_data(format!("{it:#}")))?.plan;
-        // A run may come from anyone, so it must not choose a program to execute.
-        let cluster = &plan.cluster;
-        if matches!(plan.client, ClientChoice::Exec(_))
-            || cluster.app.is_some()
-            || cluster.upgrade.is_some()
-        {
-            return Err(Failure::usage(format!(
-                "{name} names a client, an application or an upgrade, and stored commands are never \
-                 run; bisect a scenario instead"
-            )));
-        }
+        let plan = repeatable_plan(run)?;
         let target = target.map_or_else(|| primary_defect(run), Ok)?;
-        plan.cluster.existing = None;
         Ok(Self::new(Source::Run(Box::new(plan)), target))
     }
 
@@ -172,7 +157,7 @@ impl Subject {
                 it.bug.as_ref().map_or(cluster::kafka::DEFAULT_VERSION, |it| &it.affected)
             }
         };
-        let releases = releases::around(affected, seeks_fix);
+        let releases = releases_around(affected, seeks_fix);
         if affected.is_empty() || releases.len() < 2 {
             return Err(Failure::usage(
                 "there are no Kafka releases to search; name the builds with --systems, oldest first",
@@ -237,6 +222,34 @@ impl Subject {
         "bisect".clone_into(&mut plan.name);
         Ok(plan)
     }
+}
+
+fn target_of(follow_up: &FollowUp) -> Target {
+    let defects = follow_up.defects.iter().map(|it| DefectId::parse(it)).collect();
+    Target { defects, ..Target::default() }
+}
+
+/// Returns the plan with which `run` is repeated.
+pub(crate) fn repeatable_plan(run: &RunDir) -> Result<Plan, Failure> {
+    let plan = run.read_test().map_err(|it| Failure::bad_data(format!("{it:#}")))?.plan;
+    repeatable(plan, &run.path().display().to_string())
+}
+
+/// Returns the `plan` of the run `name` for a local cluster. A run may come from anyone, so it must not
+/// choose a program to execute.
+pub(crate) fn repeatable(mut plan: Plan, name: &str) -> Result<Plan, Failure> {
+    let cluster = &plan.cluster;
+    if matches!(plan.client, ClientChoice::Exec(_))
+        || cluster.app.is_some()
+        || cluster.upgrade.is_some()
+    {
+        return Err(Failure::usage(format!(
+            "{name} names a client, an application or an upgrade, and stored commands are never \
+             run; bisect a scenario instead"
+        )));
+    }
+    plan.cluster.existing = None;
+    Ok(plan)
 }
 
 /// Returns the most severe defect of `run`, even if its scenario expects it.

@@ -8,7 +8,7 @@
 //! | `warnings.rs` | CPU contention, missing faults and other caveats | yes |
 //! | `behavior/` | compares scenarios step by step | no |
 //! | `stored.rs` | loads a stored run as a sample | no |
-//! | `table.rs` | text and Markdown output | yes |
+//! | `table.rs` | text, Markdown and HTML output | yes |
 
 pub mod behavior;
 mod conclusion;
@@ -25,7 +25,7 @@ use report::statistics::{
 };
 use serde::Serialize;
 pub use stored::sample;
-pub use table::{markdown, text};
+pub use table::{markdown, page, text};
 
 /// The result and metrics of one run.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,9 +1,11 @@
-//! Formats a comparison as text or Markdown.
+//! Formats a comparison as text, Markdown or HTML.
 
+use maud::html;
 use report::document::Document;
 use report::table::{Format, Table};
 
 use super::{Comparison, Row};
+use crate::reporting::standalone;
 
 pub fn text(comparison: &Comparison) -> String {
     render(comparison, Format::Terminal)
@@ -18,9 +20,29 @@ fn render(comparison: &Comparison, format: Format) -> String {
     for sentence in &comparison.conclusion {
         document.bullet(sentence.clone());
     }
-    for (title, rows, unit) in
-        [("behavior", &comparison.behaviour, ""), ("speed", &comparison.speed, " ms")]
-    {
+    for table in tables(comparison, format) {
+        document.table(&table);
+    }
+    for note in notes(comparison) {
+        document.bullet(note);
+    }
+    format!("\n{}", document.finish())
+}
+
+pub fn page(comparison: &Comparison) -> String {
+    let title = format!("Comparison of {}", comparison.columns.join(" and "));
+    let tables = tables(comparison, Format::Markdown);
+    let body = html! {
+        h1 { (title) }
+        @for sentence in &comparison.conclusion { p { b { (sentence) } } }
+        @for table in tables.iter().filter(|it| !it.is_empty()) { (table.html()) }
+        ul { @for note in notes(comparison) { li { (note) } } }
+    };
+    standalone(&title, &body)
+}
+
+fn tables(comparison: &Comparison, format: Format) -> [Table; 2] {
+    let table = |(title, rows, unit): (&str, &[Row], &str)| {
         let mut table =
             Table::default().columns([title]).numbers(&comparison.columns).numbers(["runs"]);
         for row in rows {
@@ -29,12 +51,9 @@ fn render(comparison: &Comparison, format: Format) -> String {
             cells.push(row.samples.iter().map(usize::to_string).collect::<Vec<_>>().join("/"));
             table.row(cells);
         }
-        document.table(&table);
-    }
-    for note in notes(comparison) {
-        document.bullet(note);
-    }
-    format!("\n{}", document.finish())
+        table
+    };
+    [("behavior", &comparison.behaviour[..], ""), ("speed", &comparison.speed, " ms")].map(table)
 }
 
 /// Returns the legend and the warnings.
@@ -52,7 +71,7 @@ fn notes(comparison: &Comparison) -> Vec<String> {
     ];
     let mut rows = comparison.behaviour.iter().chain(&comparison.speed);
     if rows.any(|row| row.too_few_samples.contains(&true)) {
-        notes.push("?: too few runs to test; use at least 4 per column.".to_owned());
+        notes.push("?: too few runs had a value; a test needs 4 per column.".to_owned());
     }
     notes.extend(comparison.warnings.iter().map(|warning| format!("warning: {warning}")));
     notes

@@ -1,25 +1,25 @@
 //! Describes what the follow-up of a finding has shown.
 
-use std::path::{Component, Path};
+use std::path::Path;
 
 use checkers::counted;
 use report::plain_text::shell_path;
 use report::table::Table;
-use rig::plan::system::SystemKind;
 use serde::{Deserialize, Serialize};
 
 use super::follow_up::{FollowUp, Ownership, RegressionTest, Tried};
-use crate::result::bisection::{Conclusion, Standing, Step};
+use crate::result::bisection::{Conclusion, Step};
 use crate::result::{Rate, command_line};
 
-const CONTINUED: &str = "the next night continues";
+/// Says how the unfinished follow-up of a night goes on.
+pub(super) const NEXT_NIGHT: &str = "the next night continues";
 
 /// The commits between which a finding appeared.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CommitRange {
     pub(crate) good: String,
     pub(crate) bad: String,
-    /// The name of the system, which determines how a checkout is built.
+    /// The name of the system.
     system: String,
 }
 
@@ -88,39 +88,17 @@ pub(crate) fn results_flag(results: &Path) -> String {
 }
 
 impl CommitRange {
-    /// Returns the command that searches the checkout of `tested`, which is a value of `--system`.
-    fn command(&self, id: &str, tested: &str, results: &Path) -> String {
-        let is_kafka = self.system == SystemKind::Kafka.name();
-        let (build, system) = if is_kafka {
-            ("./gradlew clean jar", "kafka@.")
-        } else {
-            ("cargo build --release", "highwater@./target/release/highwater")
-        };
-        let checkout = tested.split_once('@').filter(|_| is_kafka).map(|it| Path::new(it.1));
-        let checkout = checkout.filter(|it| it.components().any(|it| it != Component::CurDir));
-        let git =
-            checkout.map_or_else(|| "git".to_owned(), |it| format!("git -C {}", shell_path(it)));
-        // Git runs each step in the checkout, and the command must work on any machine.
-        let (flag, argument) = match checkout {
-            Some(_) if results.is_relative() => {
-                let path = shell_path(Path::new(".").join(results).components().as_path());
-                (
-                    r#" --results "$0""#.to_owned(),
-                    format!(r#" "$PWD"/{}"#, path.trim_start_matches("./")),
-                )
-            }
-            _ => (results_flag(results), String::new()),
-        };
-        let step =
-            format!("{build} || exit 125; highwater bisect {id} --git --systems {system}{flag}");
-        let [bad, good, step] = [&self.bad, &self.good, &step].map(|it| shell_path(Path::new(it)));
-        format!("{git} bisect start {bad} {good} && {git} bisect run sh -c {step}{argument}")
+    /// Returns the command that searches the checkout of `system`, which is a value of `--system`.
+    fn command(&self, id: &str, system: &str, results: &Path) -> String {
+        let range = format!("{}..{}", self.good, self.bad);
+        let words = ["bisect", id, "--systems", system, "--commits", &range].map(str::to_owned);
+        command_line(&words) + &results_flag(results)
     }
 }
 
 impl Tried {
     /// Names the build as briefly as possible.
-    fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         match (&self.build.commit, &self.build.label) {
             (Some(commit), _) => format!("commit {commit:.12}"),
             (None, Some(label)) => label.clone(),
@@ -128,8 +106,13 @@ impl Tried {
         }
     }
 
-    fn counts(&self) -> String {
-        let Rate { hits, runs } = self.trial.rate();
+    /// Says how many attempts have failed.
+    pub(crate) fn counts(&self) -> String {
+        self.counts_with(Rate::default())
+    }
+
+    fn counts_with(&self, further: Rate) -> String {
+        let Rate { hits, runs } = Rate::sum([self.trial.rate(), further]);
         let others = self.trial.inconclusive;
         let others =
             if others > 0 { format!(" ({others} more inconclusive)") } else { String::new() };
@@ -142,18 +125,18 @@ impl Tried {
 }
 
 impl FollowUp {
-    /// `system` is the name of the finding's system.
-    pub(super) fn conclusions(&self, system: &str) -> Conclusions {
+    /// `system` is the name of the finding's system, and `continued` says how unfinished work goes on.
+    pub(crate) fn conclusions(&self, system: &str, continued: &str) -> Conclusions {
         let revision = |it: &Tried| it.build.revision().map(str::to_owned);
-        let revisions =
-            self.boundary().and_then(|(good, bad, _)| revision(good).zip(revision(bad)));
+        let range = self.boundary().map(|it| (it.0, it.1)).or_else(|| self.suspected_range());
+        let revisions = range.and_then(|(good, bad)| revision(good).zip(revision(bad)));
         let is_abandoned = self.test.is_none() && self.is_finished() && self.own.trial.is_bad();
         let reason = self.shrink_failure.as_deref().unwrap_or("its budget has ended");
         Conclusions {
-            reproduces: self.describe_rate(),
+            reproduces: self.describe_rate(continued),
             ownership: self.ownership().map(|it| it.words().to_owned()),
-            baseline: self.baseline.as_ref().map(|it| self.describe_baseline(it)),
-            introduced: self.describe_bisection(),
+            baseline: self.baseline.as_ref().map(|it| self.describe_baseline(it, continued)),
+            introduced: self.describe_bisection(continued),
             commits: revisions.map(|(good, bad)| CommitRange {
                 good,
                 bad,
@@ -164,31 +147,36 @@ impl FollowUp {
         }
     }
 
-    fn describe_rate(&self) -> String {
+    fn own_counts(&self) -> String {
+        self.own.counts_with(self.counted_runs())
+    }
+
+    fn describe_rate(&self, continued: &str) -> String {
         let test = self.test.map(|it| (format!("a test of {}", counted(it.steps, "step")), it));
-        let (counts, plan) = (self.own.counts(), "the run's plan");
+        let (counts, plan) = (self.own_counts(), "the run's plan");
         let counts = match test {
             Some((test, it)) if self.runs_test || it.is_whole => format!("in {counts} of {test}"),
-            Some((test, RegressionTest { rate: Rate { hits, runs }, .. })) => {
-                format!("in {counts} of {plan}, and in {hits} of {runs} of {test}")
+            Some((test, RegressionTest { rate: Rate { hits, runs }, fails_on_baseline, .. })) => {
+                let note = if fails_on_baseline { ", which the baseline fails too" } else { "" };
+                format!("in {counts} of {plan}, and in {hits} of {runs} of {test}{note}")
             }
             None => format!("in {counts} of {plan}"),
         };
         match (&self.problem, self.measurement()) {
             (Some(problem), _) => format!("not measured: {problem}"),
             (None, Step::Try(_)) if self.own.trial.rate().runs == 0 => {
-                format!("not measured yet; {CONTINUED}")
+                format!("not measured yet; {continued}")
             }
-            (None, Step::Try(_)) => format!("{counts}; {CONTINUED}"),
+            (None, Step::Try(_)) => format!("{counts}; {continued}"),
             (None, Step::Done(Conclusion::Undecided)) => counts + &self.own.problem(),
             (None, Step::Done(_)) => counts,
         }
     }
 
-    fn describe_baseline(&self, baseline: &Tried) -> String {
+    fn describe_baseline(&self, baseline: &Tried, continued: &str) -> String {
         let name = &baseline.trial.system;
         let counts =
-            format!("{} on {name}, against {} on this build", baseline.counts(), self.own.counts());
+            format!("{} on {name}, against {} on this build", baseline.counts(), self.own_counts());
         let has_ended = self.problem.is_some() || self.measurement() != Step::Try(0);
         match (self.ownership(), self.search([baseline]).next()) {
             (Some(Ownership::OnlyThisBuild | Ownership::AlsoBaseline), _) => counts,
@@ -204,12 +192,12 @@ impl FollowUp {
             (_, Step::Try(_)) if baseline.trial.rate().runs == 0 => {
                 format!("no result on {name} yet")
             }
-            (_, Step::Try(_)) => format!("{counts}; {CONTINUED}"),
+            (_, Step::Try(_)) => format!("{counts}; {continued}"),
             (_, Step::Done(_)) => counts + &baseline.problem(),
         }
     }
 
-    fn describe_bisection(&self) -> Option<String> {
+    fn describe_bisection(&self, continued: &str) -> Option<String> {
         if let Some((good, bad, skipped)) = self.boundary() {
             let skipped = match skipped {
                 0 => String::new(),
@@ -220,9 +208,13 @@ impl FollowUp {
             // Commits that no night has kept may lie between the two.
             return Some(format!("after {}, at or before {}{skipped}", good.name(), bad.name()));
         }
+        if let Some((good, bad)) = self.suspected_range() {
+            let (good, bad) = (good.name(), bad.name());
+            return Some(format!("probably after {good}, at or before {bad}; {continued}"));
+        }
         let builds = counted(self.earlier.len() as u64, "earlier build");
         Some(match self.bisection()? {
-            Step::Try(_) => format!("the bisection of {builds} is unfinished; {CONTINUED}"),
+            Step::Try(_) => format!("the bisection of {builds} is unfinished; {continued}"),
             Step::Done(Conclusion::Bad) => {
                 let oldest = self.earlier.iter().find(|it| it.trial.is_bad()).unwrap_or(&self.own);
                 format!("at or before {}, the oldest build that could be tried", oldest.name())
@@ -238,18 +230,12 @@ impl FollowUp {
             .numbers(["reproduced", "passed", "inconclusive"])
             .columns(["note"]);
         let of_baseline =
-            self.baseline.iter().map(|it| (it, self.search([it]).standings()[0], "the baseline"));
-        let own =
-            self.earlier.iter().chain([&self.own]).zip(self.search(&self.earlier).standings());
-        for (Tried { build, trial }, standing, role) in
-            of_baseline.chain(own.map(|(it, standing)| (it, standing, "")))
+            self.baseline.iter().map(|it| (it, self.search([it]).results()[0], "the baseline"));
+        let own = self.earlier.iter().chain([&self.own]).zip(self.search(&self.earlier).results());
+        for (Tried { build, trial }, result, role) in
+            of_baseline.chain(own.map(|(it, result)| (it, result, "")))
         {
-            let result = if standing == Standing::Undecided && trial.attempts() == 0 {
-                "not tried"
-            } else {
-                standing.name()
-            };
-            let mut row = vec![build.to_string(), result.to_owned()];
+            let mut row = vec![build.to_string(), result.unwrap_or("not tried").to_owned()];
             row.extend(
                 [trial.reproduced, trial.passed, trial.inconclusive].map(|it| it.to_string()),
             );

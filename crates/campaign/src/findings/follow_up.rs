@@ -1,19 +1,21 @@
-//! The work that nights spend on one open finding, and what it has shown.
+//! The work that is spent on one failure, and what it has shown.
 //!
-//! 1. The plan of a run with the finding is repeated on its build, to measure its rate.
-//! 2. It runs on the suite's baseline.
-//! 3. Unless the baseline fails too, the builds that were kept before are bisected.
-//! 4. `shrink` reduces the run to a regression test, unless it is a short scenario.
+//! 1. If the run is slow to repeat, `shrink` gets a head start. A test that it finds replaces the run's
+//!    plan in the next three steps.
+//! 2. The plan or the test is repeated on the failed build, to measure its rate.
+//! 3. It runs on the baseline.
+//! 4. Unless the baseline fails too, the earlier builds are bisected.
+//! 5. If there is no test yet, `shrink` gets the rest of its time. A short scenario is its own test.
 //!
-//! Steps 1 to 3 are each a [`Search`] that ends with the finding's own build, and share its attempts.
-//! Only the attempts are stored. The next task and all conclusions derive from them, so any night can
-//! continue where another has stopped.
+//! Steps 2 to 4 are each a [`Search`] that ends with the failed build, and share its attempts. Only the
+//! attempts are stored. The next task and all conclusions derive from them, so the work can be continued
+//! at any point.
 //!
-//! Invariant: all attempts have run the same steps. The test is offered to the user, but does not replace
-//! the plan.
+//! Invariant: all attempts have run the same steps. They start over when those change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use rig::run::build::Build;
 use serde::{Deserialize, Serialize};
@@ -23,6 +25,8 @@ use crate::known::lacking;
 use crate::result::bisection::{Conclusion, Search, Step, Trial};
 use crate::result::{Finding, Harm, Rate};
 
+/// The name of the regression test in the directory of a follow-up.
+pub(crate) const TEST_FILE: &str = "test.toml";
 /// The defaults of `bisect`.
 const RISK: f64 = 0.05;
 pub(crate) const MAX_ATTEMPTS: u32 = 100;
@@ -30,6 +34,9 @@ pub(crate) const MAX_ATTEMPTS: u32 = 100;
 const MAX_PARTIAL_ATTEMPTS: u32 = 8;
 /// The default budget of `shrink`, which is spread over as many nights as necessary.
 const MAX_SHRINK_MS: u64 = 30 * 60_000;
+/// The fewest runs of a plan that say whose defect it is.
+const RUNS_FOR_OWNERSHIP: u64 = 6;
+const MIN_HEAD_START_MS: u64 = 2 * 60_000;
 
 /// A build, and the attempts on it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -54,6 +61,8 @@ pub(crate) struct RegressionTest {
     /// True if it has all steps of the run, so that the attempts on that are its own.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_whole: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) fails_on_baseline: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -65,6 +74,9 @@ pub(crate) struct FollowUp {
     /// The names under which an attempt may show the finding.
     pub(crate) defects: Vec<String>,
     pub(crate) shrink_ms: u64,
+    /// The time that `shrink` may take before the first attempt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) head_start_ms: Option<u64>,
     /// Why `shrink` has ended without a test.
     pub(crate) shrink_failure: Option<String>,
     pub(crate) test: Option<RegressionTest>,
@@ -72,6 +84,10 @@ pub(crate) struct FollowUp {
     pub(crate) runs_test: bool,
     /// The build that had the finding.
     pub(crate) own: Tried,
+    /// The runs of the same steps on that build that were no attempts. One of them has started the
+    /// follow-up, so they count only once the attempts have shown that it recurs.
+    #[serde(default, skip_serializing_if = "Rate::is_empty")]
+    pub(crate) own_runs: Rate,
     pub(crate) baseline: Option<Tried>,
     /// Describes the violations of `run` that no attempt on the baseline has had. `None` before the
     /// first comparison.
@@ -116,14 +132,14 @@ impl Stage {
 
 /// Whose defect a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ownership {
+pub(crate) enum Ownership {
     OnlyThisBuild,
     AlsoBaseline,
     Undecided,
 }
 
 impl Ownership {
-    pub(super) const fn words(self) -> &'static str {
+    pub(crate) const fn words(self) -> &'static str {
         match self {
             Self::OnlyThisBuild => "only in this build",
             Self::AlsoBaseline => "also in the baseline",
@@ -139,23 +155,83 @@ impl FollowUp {
     }
 
     pub(crate) fn test_file(id: &str) -> PathBuf {
-        Self::dir(id).join("test.toml")
+        Self::dir(id).join(TEST_FILE)
+    }
+
+    /// Creates the follow-up of `defects` on the build `own`.
+    pub(crate) fn new(defects: Vec<String>, own: Tried) -> Self {
+        Self { defects, own, ..Self::default() }
+    }
+
+    /// Lets `shrink` go first, for as long as the attempts would take with a run of `took_ms`.
+    pub(crate) fn give_head_start(&mut self, took_ms: u64) {
+        let ms = took_ms.saturating_mul(RUNS_FOR_OWNERSHIP);
+        self.head_start_ms = Some(ms.clamp(MIN_HEAD_START_MS, MAX_SHRINK_MS));
+    }
+
+    /// Returns the rest of the head start, or else of all the time for `shrink`.
+    pub(crate) fn shrink_time_left(&self) -> Duration {
+        let limit_ms = self.head_start_ms.unwrap_or(MAX_SHRINK_MS);
+        Duration::from_millis(limit_ms.saturating_sub(self.shrink_ms))
+    }
+
+    /// Notes that `shrink` has had all of [`Self::shrink_time_left`]. It ends a little earlier than that.
+    pub(crate) fn end_shrink_time(&mut self) {
+        if self.head_start_ms.take().is_none() {
+            self.shrink_ms = self.shrink_ms.max(MAX_SHRINK_MS);
+        }
+    }
+
+    /// Stores a `test`, which has had the finding in the attempts of `check`.
+    pub(crate) fn set_test(&mut self, test: RegressionTest, check: Trial) {
+        self.test = Some(test);
+        if self.head_start_ms.take().is_some() {
+            self.start_over(true);
+            self.own.trial = Trial { system: self.own.trial.system.clone(), ..check };
+            self.own_runs = test.rate;
+        }
+    }
+
+    /// Returns to the run's plan if the baseline fails the test. `shrink` can drift from one defect to
+    /// another that breaks the same rule, so that does not show whose defect the run had.
+    pub(crate) fn distrust_test(&mut self) {
+        if self.runs_test && self.baseline.iter().any(|it| it.trial.is_bad()) {
+            self.test.iter_mut().for_each(|it| it.fails_on_baseline = true);
+            self.start_over(false);
+        }
+    }
+
+    fn start_over(&mut self, runs_test: bool) {
+        let all = self.earlier.iter_mut().chain(&mut self.baseline).chain([&mut self.own]);
+        for Tried { trial, .. } in all {
+            let (system, has_passed_night) = (trial.system.clone(), trial.has_passed_night);
+            *trial = Trial { system, has_passed_night, ..Trial::default() };
+        }
+        (self.runs_test, self.own_runs, self.lacking) = (runs_test, Rate::default(), None);
+    }
+
+    /// Returns the part of [`Self::own_runs`] that counts.
+    pub(super) fn counted_runs(&self) -> Rate {
+        if self.own.trial.is_bad() { self.own_runs } else { Rate::default() }
     }
 
     /// Returns the search over `before` and then the finding's own build.
     pub(super) fn search<'a>(&'a self, before: impl IntoIterator<Item = &'a Tried>) -> Search {
         let builds = before.into_iter().chain([&self.own]).map(|it| it.trial.clone()).collect();
-        Search { builds, risk: RISK, max_attempts: MAX_ATTEMPTS, earlier: Rate::default() }
+        Search { builds, risk: RISK, max_attempts: MAX_ATTEMPTS, earlier: self.counted_runs() }
     }
 
-    pub(super) fn measurement(&self) -> Step {
+    pub(crate) fn measurement(&self) -> Step {
         self.search([]).next()
     }
 
     /// Returns the next task of the stages up to `last`.
     pub(crate) fn next(&self, last: Stage) -> Option<Task> {
+        let is_shrinking =
+            self.test.is_none() && self.shrink_failure.is_none() && self.shrink_ms < MAX_SHRINK_MS;
         match self.measurement() {
             _ if self.problem.is_some() => return None,
+            _ if is_shrinking && self.head_start_ms.is_some() => return Some(Task::Shrink),
             Step::Try(_) => return Some(Task::Try(Which::Own)),
             Step::Done(Conclusion::Bad) => {}
             Step::Done(_) => return None,
@@ -177,8 +253,6 @@ impl FollowUp {
         if let Some(Step::Try(position)) = self.bisection().filter(|_| last >= Stage::Bisection) {
             return own_or(position, self.earlier.len(), Which::Earlier(position));
         }
-        let is_shrinking =
-            self.test.is_none() && self.shrink_failure.is_none() && self.shrink_ms < MAX_SHRINK_MS;
         (last == Stage::Shrinking && is_shrinking).then_some(Task::Shrink)
     }
 
@@ -188,17 +262,29 @@ impl FollowUp {
 
     /// Returns the state of the bisection, or `None` if there is no reason or no build for one. If the
     /// baseline has only a part of the finding, a bisection would find that part in every build.
-    pub(super) fn bisection(&self) -> Option<Step> {
+    pub(crate) fn bisection(&self) -> Option<Step> {
         let is_wanted =
             self.own.trial.is_bad() && !self.baseline.iter().any(|it| it.trial.is_bad());
         (is_wanted && !self.earlier.is_empty()).then(|| self.search(&self.earlier).next())
     }
 
     /// Returns the last good and the first bad build, and the number of skipped builds between them.
-    pub(super) fn boundary(&self) -> Option<(&Tried, &Tried, usize)> {
+    pub(crate) fn boundary(&self) -> Option<(&Tried, &Tried, usize)> {
         let Step::Done(Conclusion::Boundary { good, bad }) = self.bisection()? else { return None };
         let build = |position| self.earlier.get(position).unwrap_or(&self.own);
         Some((build(good), build(bad), bad.checked_sub(good + 1)?))
+    }
+
+    /// Returns the last build that seems good and the first that has had the finding, while the
+    /// bisection has not confirmed them.
+    pub(super) fn suspected_range(&self) -> Option<(&Tried, &Tried)> {
+        if self.is_finished() || self.baseline.iter().any(|it| it.trial.is_bad()) {
+            return None;
+        }
+        let bad = self.earlier.iter().position(|it| it.trial.is_bad());
+        let presumed = self.search(&self.earlier).presumed_good();
+        let good = presumed[..bad.unwrap_or(self.earlier.len())].iter().rposition(|it| *it)?;
+        Some((&self.earlier[good], bad.map_or(&self.own, |it| &self.earlier[it])))
     }
 
     /// Compares the violations of the followed run with those of an `attempt` on the baseline.
@@ -228,7 +314,7 @@ impl FollowUp {
 
     /// Returns `None` without a baseline. A run with several defects is the baseline's only if that has
     /// shown each of them.
-    pub(super) fn ownership(&self) -> Option<Ownership> {
+    pub(crate) fn ownership(&self) -> Option<Ownership> {
         let baseline = self.baseline.as_ref()?;
         Some(match self.search([baseline]).next() {
             _ if baseline.trial.is_bad() && self.missing_in_baseline().is_empty() => {

@@ -20,11 +20,11 @@ use std::path::{Path, PathBuf};
 use checkers::{ANOMALIES, Class};
 use serde::{Deserialize, Serialize};
 
-use super::conclusions::Conclusions;
-use super::fingerprint::Fingerprint;
+use super::conclusions::{Conclusions, NEXT_NIGHT};
+use super::fingerprint::{Fingerprint, names_of};
 use super::follow_up::{FollowUp, Tried};
 use crate::known::LastDay;
-use crate::result::{Rate, Release, is_within};
+use crate::result::{Finding, Rate, Release, is_within};
 
 const FIXED_RISK: f64 = 0.05;
 
@@ -200,7 +200,7 @@ impl Tracked {
     }
 
     pub(crate) fn conclusions(&self) -> Option<Conclusions> {
-        self.follow_up.as_ref().map(|it| it.conclusions(&self.release.system))
+        self.follow_up.as_ref().map(|it| it.conclusions(&self.release.system, NEXT_NIGHT))
     }
 
     pub(crate) fn explanation(&self) -> Option<&str> {
@@ -275,6 +275,11 @@ impl Tracked {
 
     pub(crate) fn has_name(&self, name: &str) -> bool {
         self.name == name || self.merged.contains(name)
+    }
+
+    /// Returns true if `violation` is an occurrence of the finding.
+    pub(crate) fn includes(&self, violation: &Finding) -> bool {
+        names_of(violation).iter().any(|name| self.has_name(name))
     }
 
     /// Returns true if a night may merge the defect `name` into the finding.

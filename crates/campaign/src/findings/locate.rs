@@ -5,12 +5,11 @@ use std::path::{Path, PathBuf};
 use rig::process::exit::Failure;
 use rig::run::store::{self, RunDir};
 
-use super::fingerprint::names_of;
 use super::follow_up::FollowUp;
 use super::life::Tracked;
 use super::register::{Register, is_digest};
 use crate::diagnosis::all_findings;
-use crate::result::LOST_WRITE;
+use crate::result::{Finding, LOST_WRITE};
 use checkers::diagnosis::Identified;
 
 /// The most severe violation that a finding has in a run.
@@ -21,6 +20,15 @@ pub struct Located {
     pub anomaly: Option<String>,
     /// Its cause, or else its check id.
     pub cause: Option<String>,
+}
+
+impl Located {
+    pub(crate) fn of(run: &Path, finding: Option<&Finding>) -> Self {
+        let cause =
+            finding.and_then(|it| it.cause_or_crash().filter(|_| !it.is_crash()).or(it.check_id()));
+        let anomaly = finding.map(|it| it.anomaly.clone());
+        Self { run: run.to_owned(), anomaly, cause: cause.map(ToString::to_string) }
+    }
 }
 
 fn stored_run(dir: &Path, owner: &str) -> Result<RunDir, Failure> {
@@ -61,11 +69,8 @@ pub fn locate(results: &Path, id: &str, run: Option<RunDir>) -> Result<Option<Lo
     };
     let run = run.map_or_else(|| tracked.stored_run(results), Ok)?;
     let mut findings = all_findings(&run)?;
-    findings.retain(|it| names_of(it).iter().any(|name| tracked.has_name(name)));
+    findings.retain(|it| tracked.includes(it));
     let worst =
         findings.iter().min_by_key(|it| (it.symptom_of.is_some(), it.anomaly != LOST_WRITE));
-    let cause =
-        worst.and_then(|it| it.cause_or_crash().filter(|_| !it.is_crash()).or(it.check_id()));
-    let (anomaly, cause) = (worst.map(|it| it.anomaly.clone()), cause.map(ToString::to_string));
-    Ok(Some(Located { run: run.path().to_owned(), anomaly, cause }))
+    Ok(Some(Located::of(run.path(), worst)))
 }

@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `fingerprint.rs` | the occurrences that an acceptance covers | yes |
 //! | `life.rs` | one finding's nights, state and acceptance | yes |
-//! | `follow_up.rs` | the attempts that nights make on a finding, and what they show | yes |
+//! | `follow_up.rs` | the attempts that follow a failure up, and what they show | yes |
 //! | `conclusions.rs` | describes that for users | yes |
 //! | `baseline.rs` | accepts the findings that the baseline has too | yes |
 //! | `filed.rs` | the acceptances in a known-issues file | except for that file |
@@ -32,7 +32,9 @@ pub(crate) use conclusions::{Conclusions, results_flag};
 pub(crate) use fingerprint::Run;
 #[cfg(test)]
 pub(crate) use follow_up::tests::{play, tried};
-pub(crate) use follow_up::{FollowUp, MAX_ATTEMPTS, RegressionTest, Stage, Task, Tried, Which};
+pub(crate) use follow_up::{
+    FollowUp, MAX_ATTEMPTS, Ownership, RegressionTest, Stage, TEST_FILE, Task, Tried, Which,
+};
 pub(crate) use life::Stamp;
 pub use life::State;
 pub(crate) use life::Tracked;

@@ -382,7 +382,7 @@ impl Register {
 
 impl Tracked {
     /// Returns true for its own id, and for that of a finding that was merged into it.
-    pub(super) fn has_id(&self, id: &str) -> bool {
+    pub(crate) fn has_id(&self, id: &str) -> bool {
         self.id == id || self.merged.iter().any(|name| id_of(&self.system, name) == id)
     }
 

@@ -5,6 +5,7 @@
 //! | `issue.rs` | one known issue, and the findings that it matches | yes |
 //! | `accepted.rs` | the scope of an issue that is an accepted finding | yes |
 //! | `sameness.rs` | whether two runs have failed in the same way | yes |
+//! | `releases.rs` | the releases of Kafka | yes |
 //! | `versions.rs` | the releases that have a defect | yes |
 //! | `last_day.rs` | the day on which an issue or an acceptance ends | yes |
 //! | `file.rs` | loads, validates and edits known-issues files | no |
@@ -26,6 +27,7 @@ mod notice_tests;
 mod notices;
 #[cfg(test)]
 mod planted_loss_tests;
+mod releases;
 mod sameness;
 mod status;
 #[cfg(test)]
@@ -41,7 +43,10 @@ pub(crate) use issue::Issue;
 pub use issue::KnownIssues;
 pub use last_day::DEFAULT_ACCEPTANCE;
 pub(crate) use last_day::LastDay;
+pub(crate) use notices::is_known_in_any_version;
 pub use notices::{notices, notices_of_run};
+pub use releases::last_release_up_to;
+pub(crate) use releases::{is_release, releases_around};
 pub(crate) use sameness::{counterparts, is_same_defect, lacking};
 pub(crate) use status::{IssueStatus, statuses};
 pub(crate) use versions::numeric_version;

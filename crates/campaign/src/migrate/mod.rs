@@ -40,6 +40,8 @@ pub const ROUNDS_STORE: Format =
     Format { name: "the store of rounds", version: 2, upgrade: rounds::store };
 
 pub const BISECTION: Format = Format { name: "bisect.json", version: 2, upgrade: unchanged };
+/// It has the `follow_up` of a finding in `findings.json`.
+pub const FOLLOW_UP: Format = Format { name: "follow-up.json", version: 1, upgrade: unchanged };
 /// Some files of format 1 have the smallest scenario as `best`, and no `build`.
 pub const SHRINK: Format = Format { name: "shrink.json", version: 2, upgrade: shrink };
 pub const PROOF: Format = Format { name: "proof.json", version: 2, upgrade: unchanged };

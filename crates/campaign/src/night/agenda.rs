@@ -18,6 +18,9 @@ const MAX_RETRIES: u8 = 2;
 /// their test case.
 const RIG_FAILURES_PER_RETRY: u8 = 4;
 
+/// The failed runs after which a test case without another result gets no more fresh seeds.
+const CERTAIN_FAILURES: u8 = 3;
+
 /// The time for a system's rounds, as a multiple of that for the fresh seeds of its matrix.
 const ROUND_SHARES: u64 = 3;
 
@@ -45,6 +48,10 @@ pub struct Agenda {
     off: BTreeSet<usize>,
     /// The extra runs left for each test case, if the rig fails in each. Zero once it has a verdict.
     retries: Vec<u8>,
+    /// The runs of each test case, as long as all with a verdict have failed.
+    failures: Vec<Option<u8>>,
+    /// The test cases whose waiting runs can show that a finding is a known issue.
+    urgent: BTreeSet<usize>,
     seeds: Seeds,
     /// The seeds of the first pass and of the runs before a resume.
     used: BTreeSet<u64>,
@@ -73,6 +80,9 @@ impl Agenda {
             expected_ms,
             off: (0..cases.len()).filter(|case| cases[*case].info.unsupported.is_some()).collect(),
             retries: cases.iter().map(retries).collect(),
+            // A session of rounds goes on after a finding, and looks for others.
+            failures: cases.iter().map(|it| (it.kind == Kind::Test).then_some(0)).collect(),
+            urgent: BTreeSet::new(),
             seeds,
         };
         for entry in done {
@@ -90,8 +100,11 @@ impl Agenda {
     /// cluster did not start once it has no retries left.
     pub(super) fn record(&mut self, case: usize, outcome: Outcome, has_rig_failed: bool) {
         self.first.retain(|planned| (planned.case, planned.why) != (case, Why::NoVerdict));
+        self.urgent.remove(&case);
         if outcome.is_judged() {
             self.retries[case] = 0;
+            let failures = self.failures[case].filter(|_| outcome == Outcome::Failed);
+            self.failures[case] = failures.map(|it| it.saturating_add(1));
         } else if self.retries[case] > 0 {
             let cost = if has_rig_failed { 1 } else { RIG_FAILURES_PER_RETRY };
             self.retries[case] = self.retries[case].saturating_sub(cost);
@@ -117,6 +130,24 @@ impl Agenda {
     /// Moves the waiting runs of the test cases that `is_urgent` selects to the front.
     pub(super) fn advance(&mut self, is_urgent: impl Fn(usize) -> bool) {
         self.first.make_contiguous().sort_by_key(|planned| !is_urgent(planned.case));
+        let waiting = self.first.iter().map(|it| it.case).filter(|it| !self.off.contains(it));
+        self.urgent.extend(waiting.filter(|it| is_urgent(*it)));
+    }
+
+    /// Returns true if a run that was advanced or repeated is still to come. A new agenda would not have it.
+    pub(super) fn has_urgent_runs(&self) -> bool {
+        !self.urgent.is_empty() || self.first.iter().any(|it| it.why == Why::Verification)
+    }
+
+    /// Returns the time of the required test cases that have no verdict yet, each multiplied by its
+    /// `weight`.
+    pub(super) fn required_ms(&self, weight: impl Fn(usize) -> usize) -> u64 {
+        let is_required = |it: &&Planned| self.retries[it.case] > 0 && !self.off.contains(&it.case);
+        self.first
+            .iter()
+            .filter(is_required)
+            .map(|it| it.expected_ms * weight(it.case) as u64)
+            .sum()
     }
 
     fn with_fresh_seed(&mut self, case: usize, why: Why) -> Planned {
@@ -138,7 +169,8 @@ impl Agenda {
         }
         let fresh = self.spent_ms.iter().enumerate().filter_map(|(case, spent)| {
             let fits = self.expected_ms[case] <= left_ms && !self.off.contains(&case);
-            Some((spent.filter(|_| fits)? / self.shares[case], case))
+            let always_fails = self.failures[case].is_some_and(|it| it >= CERTAIN_FAILURES);
+            Some((spent.filter(|_| fits && !always_fails)? / self.shares[case], case))
         });
         let (_, case) = fresh.min()?;
         self.spend(case, self.expected_ms[case]);
@@ -286,6 +318,23 @@ mod tests {
             ("highwater b", 106, Why::Fresh),
         ];
         assert_eq!(order, expected.map(|(case, seed, why)| (case.to_owned(), seed, why)));
+    }
+
+    #[test]
+    fn case_that_always_fails_gets_no_fresh_seeds() {
+        use Outcome::{Failed, Known, Passed, Unknown};
+        let cases = cases("systems = ['highwater']\nfaults.a = ''", &[]).unwrap();
+        for (outcomes, gets_seeds) in [
+            ([Failed, Unknown, Failed, Failed], false),
+            ([Failed, Unknown, Unknown, Failed], true),
+            ([Passed, Failed, Failed, Failed], true),
+            ([Failed, Failed, Failed, Known], true),
+        ] {
+            let done: Vec<_> =
+                (0..).zip(outcomes).map(|(seed, it)| entry("highwater a", seed, it, 1)).collect();
+            let mut agenda = Agenda::new(&cases, &[], &done, Shard::WHOLE.seeds(0));
+            assert_eq!(agenda.next(u64::MAX).is_some(), gets_seeds, "{outcomes:?}");
+        }
     }
 
     #[test]

@@ -59,7 +59,7 @@ pub(super) fn settle(
             decide(register, &mut attempts)?;
             let dir = Path::new("nightly").join(frame.dir.file_name().unwrap_or_default());
             let runs: Vec<_> = tonight.iter().chain(&attempts).collect();
-            triage.observe(register, &runs, &dir, !frame.interrupted);
+            triage.observe(register, &runs, &dir, !frame.interrupted && !frame.is_paused);
             Ok(register.clone())
         })?
     };

@@ -1,7 +1,7 @@
 //! The course of a night: its runs, their conclusion, and the follow-up of its findings.
 //!
-//! The runs leave time for the follow-up only while that has work. They continue with what it has not
-//! used, and a finding among those further runs gets the rest of its share.
+//! The two alternate as `follow_up_time.rs` decides. While runs are still to come, the night records only
+//! its failures, so that no finding is called fixed on a part of the evidence.
 
 use std::path::Path;
 
@@ -12,8 +12,8 @@ use rig::run::store::near;
 use super::conclusion::settle;
 use super::entry::Entry;
 use super::executed::measure;
+use super::explanations::explain_findings;
 use super::follow_up::FollowUps;
-use super::reproducer::explain_findings;
 use super::run::{Night, Over, run};
 use super::store::Store;
 use super::summary::Frame;
@@ -39,18 +39,25 @@ pub async fn play(
         let frame = Frame { evicted: evicted.clone(), ..frame_of(night, dir, &over) };
         let mut frame = settle(results, &night.manifest, &mut over.done, &night.nights, frame)?;
         if let Some(follow_ups) = follow_ups.filter(|_| !frame.interrupted) {
-            frame = follow_ups.run(night, &mut over.done, frame, interrupts).await?;
+            let left_ms = night.manifest.budget_ms.saturating_sub(frame.spent_ms);
+            let allowance_ms = night.follow_up.allowance_ms(left_ms, over.required_ms);
+            frame =
+                follow_ups.run((night, &mut over.done), frame, allowance_ms, interrupts).await?;
         }
         night.done = over.done;
         let has_ended = frame.ended_early.is_some() || interrupts.is_stopped();
         if has_ended || !over.has_left_time || frame.spent_ms >= night.manifest.budget_ms {
+            if frame.is_paused {
+                let interrupted = frame.interrupted || interrupts.is_stopped();
+                let last = Frame { is_paused: false, interrupted, ..frame };
+                frame = settle(results, &night.manifest, &mut night.done, &night.nights, last)?;
+            }
             let frame = measure(results, &night.manifest, frame);
             return explain_findings(results, frame, interrupts).await;
         }
         // The runs record these test cases again, as after a resume.
         night.done.retain(|entry| !entry.is_skipped());
-        night.follow_up_ms = night.follow_up_ms.saturating_sub(frame.spent_ms - over.spent_ms);
-        night.followed_up_at_ms = Some(frame.spent_ms);
+        night.follow_up.spend(over.spent_ms, frame.spent_ms, frame.is_paused);
         night.register = night.manifest.register(results)?;
     }
 }
@@ -63,6 +70,7 @@ fn frame_of(night: &Night, dir: &Path, over: &Over) -> Frame {
             .map(|it| format!("{it} was replaced during the night"))
             .or_else(|| over.ended_early.clone()),
         interrupted: over.interrupted || replaced.is_some(),
+        is_paused: over.required_ms.is_some(),
         ..Frame::of(dir, &night.manifest, over.spent_ms)
     }
 }

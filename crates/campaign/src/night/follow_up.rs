@@ -1,4 +1,4 @@
-//! Spends the end of a night on its open findings. `findings/follow_up.rs` decides each step.
+//! Spends a part of a night on its open findings. `findings/follow_up.rs` decides each step.
 //!
 //! Each [`Stage`] is finished for all findings before the next one begins, so that no slow search can
 //! withhold the baseline's result. The most harmful finding goes first. Each gets half of the remaining
@@ -14,20 +14,19 @@ use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use tracing::info;
 
-use super::case::TestCase;
+use super::case::{Kind, TestCase};
 use super::conclusion::settle;
 use super::entry::Entry;
-use super::kept::{Current, KeptBuilds};
 use super::origin::Origin;
 use super::run::Night;
 use super::store::Manifest;
 use super::suite::FollowUpPlan;
 use super::summary::Frame;
-use super::systems::{identify, is_same_system};
-use super::turn::Turn;
+use super::turn::FindingTurn;
 use crate::findings::{FollowUp, Register, Stage, Tracked, Tried};
+use crate::follow_up::{Current, KeptBuilds, identify, is_same_system};
 use crate::known::LastDay;
-use crate::result::LOST_WRITE;
+use crate::result::{LOST_WRITE, Outcome, Rate};
 
 /// What a night needs to follow up its findings.
 #[derive(Debug)]
@@ -138,18 +137,18 @@ impl FollowUps {
     /// The rig itself failed.
     pub(super) async fn run(
         &self,
-        night: &Night,
-        tonight: &mut [Entry],
+        (night, tonight): (&Night, &mut [Entry]),
         mut frame: Frame,
+        allowance_ms: u64,
         interrupts: &Interrupts,
     ) -> Result<Frame, Failure> {
         let started = Instant::now();
-        let left_ms = night.manifest.budget_ms.saturating_sub(frame.spent_ms);
-        let deadline = started + Duration::from_millis(left_ms.min(night.follow_up_ms));
+        let deadline = started + Duration::from_millis(allowance_ms);
         let mut accepted = BTreeSet::new();
         loop {
-            let pending =
-                Register::update(&self.results, |register| Ok(self.begin(register, night)))?;
+            let pending = Register::update(&self.results, |register| {
+                Ok(self.begin(register, night, tonight))
+            })?;
             let mut has_progressed = false;
             for stage in Stage::ALL {
                 let is_due = |it: &&Tracked| it.follow_up.iter().any(|it| it.next(stage).is_some());
@@ -159,8 +158,16 @@ impl FollowUps {
                     let end =
                         Instant::now() + if position + 1 < due.len() { left / 2 } else { left };
                     let (results, kept, frame) = (&*self.results, &self.kept, &frame);
-                    let turn =
-                        Turn { results, kept, night, frame, tracked, end, deadline, interrupts };
+                    let turn = FindingTurn {
+                        results,
+                        kept,
+                        night,
+                        frame,
+                        tracked,
+                        end,
+                        deadline,
+                        interrupts,
+                    };
                     has_progressed |= turn.take(stage).await?;
                 }
                 if has_progressed {
@@ -180,7 +187,7 @@ impl FollowUps {
     }
 
     /// Starts the missing follow-ups. Returns the findings with work left, most harmful first.
-    fn begin(&self, register: &mut Register, night: &Night) -> Vec<Tracked> {
+    fn begin(&self, register: &mut Register, night: &Night, tonight: &[Entry]) -> Vec<Tracked> {
         let (current, mut pending) = (current(&night.cases, &night.manifest), Vec::new());
         for tracked in register.findings_mut().filter(|it| it.is_open()) {
             let Some(Current { system, cluster, build }) =
@@ -215,6 +222,10 @@ impl FollowUps {
             {
                 // Ignore the error: only a finding that is back has files.
                 let _ = fs::remove_dir_all(self.results.join(FollowUp::dir(&tracked.id)));
+                // Ignore the error: the finding's turn reports it.
+                if let Ok(Some(origin)) = Origin::of(&self.results, tracked.run()) {
+                    add_evidence(tracked, &origin.entry, night, tonight);
+                }
             }
             let Some(follow_up) = &mut tracked.follow_up else { continue };
             follow_up.set_baseline(
@@ -252,5 +263,36 @@ impl FollowUps {
             }
         }
         done.len() > before
+    }
+}
+
+/// Gives a new follow-up of the run `first` what the nights have already shown.
+fn add_evidence(tracked: &mut Tracked, first: &Entry, night: &Night, tonight: &[Entry]) {
+    let is_alike = |it: &&Entry| {
+        it.case == first.case && it.configs == night.manifest.configs() && it.outcome.is_judged()
+    };
+    let shows = |it: &Entry| it.assessment.violations().any(|it| tracked.includes(it));
+    // The other seeds of a test case are other steps, and may have a much lower rate. A session of rounds is
+    // not the lane that the follow-up repeats.
+    let is_rounds = night.cases.iter().any(|it| it.name() == first.case && it.kind == Kind::Rounds);
+    let always = tonight.iter().filter(is_alike).all(shows);
+    let has_same_steps =
+        |it: &&Entry| !is_rounds && (always || it.is_scenario || it.seed == first.seed);
+    let rate = |it: &Entry| {
+        let is_evidence = shows(it) || it.outcome == Outcome::Passed;
+        Rate { hits: shows(it).into(), runs: is_evidence.into() }
+    };
+    let own_runs = Rate::sum(tonight.iter().filter(is_alike).filter(has_same_steps).map(rate));
+    let Some(follow_up) = &mut tracked.follow_up else { return };
+    follow_up.own_runs = own_runs;
+    for Tried { build, trial } in &mut follow_up.earlier {
+        let is_on_build = |it: &&Entry| it.build.as_ref().is_some_and(|it| build.is_shown_as(it));
+        let mut runs =
+            night.nights.iter().flatten().filter(is_alike).filter(is_on_build).peekable();
+        trial.has_passed_night =
+            runs.peek().is_some() && runs.all(|it| it.outcome != Outcome::Failed);
+    }
+    if !first.is_scenario {
+        follow_up.give_head_start(first.took_ms);
     }
 }

@@ -17,8 +17,8 @@ use super::executed::{cover, is_covered_by_default};
 use super::follow_up::keep_builds;
 use super::store::Manifest;
 use super::suite::Suite;
-use super::systems::{cluster_of, identify, is_same_system};
-use crate::bisect::is_release;
+use crate::follow_up::{cluster_of, identify, is_same_system};
+use crate::known::is_release;
 use crate::runner::{JobTemplate, OptionalClients};
 
 /// Like `blocked_cases`. Except in a dry run, also records in `manifest` the builds of the other

@@ -21,10 +21,10 @@
 //! | `triage.rs` | which findings are known, and which scenarios to repeat | yes |
 //! | `course.rs` | alternates between the runs and the next three rows | no |
 //! | `conclusion.rs` | updates the entries and the register of findings | no |
-//! | `follow_up.rs`, `turn.rs`, `origin.rs` | spend the end of the budget on the open findings | no |
-//! | `reproducer.rs` | runs `shrink` and `explain` for them | no |
+//! | `follow_up.rs`, `turn.rs`, `origin.rs` | spend a part of the budget on the open findings | no |
+//! | `explanations.rs` | runs `explain` for them | no |
 //! | `acceptances.rs` | stores acceptances where the suite keeps them | no |
-//! | `kept.rs` | the copies of earlier builds | no |
+//! | `follow_up_time.rs` | when the follow-up starts, and how long it may take | yes |
 //! | `summary.rs` | the result of a night | yes |
 //! | `outline.rs`, `junit.rs` | describe a summary as a report, and as test cases | yes |
 //! | `stored.rs` | the reports of stored nights, and their trend | no |
@@ -36,17 +36,17 @@ mod conclusion;
 mod course;
 mod entry;
 mod executed;
+mod explanations;
 mod follow_up;
+mod follow_up_time;
 mod host;
 mod junit;
-mod kept;
 mod merge;
 mod news;
 mod origin;
 mod outline;
 #[cfg(test)]
 mod recorded_tests;
-mod reproducer;
 mod run;
 mod scratch;
 mod selector;
@@ -57,7 +57,6 @@ mod store;
 mod stored;
 mod suite;
 mod summary;
-mod systems;
 #[cfg(test)]
 mod tests;
 mod triage;
@@ -71,13 +70,14 @@ pub use case::{TestCase, cases_of_shard};
 pub use conclusion::conclude;
 pub use course::play;
 pub use entry::{Entry, entries};
+pub use explanations::explain_findings;
 pub use follow_up::FollowUps;
+pub use follow_up_time::FollowUpTime;
 pub use host::{describe_builds, fetch, keep, label_builds, prepare_cases};
 pub use junit::junit;
 pub use merge::merge;
 pub use origin::relative_system_of;
 pub use outline::progress;
-pub use reproducer::explain_findings;
 pub use run::Night;
 pub use store::{Manifest, SUMMARY_FILE, Store};
 pub use stored::{check_formats, night_names, point, stored_report, trend};

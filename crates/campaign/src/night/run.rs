@@ -19,6 +19,7 @@ use tracing::info;
 use super::agenda::{Agenda, Planned};
 use super::case::{Kind, TestCase};
 use super::entry::{Entry, SKIPPED};
+use super::follow_up_time::FollowUpTime;
 use super::scratch::{Scratch, move_run};
 use super::store::Manifest;
 use super::triage::Triage;
@@ -54,10 +55,7 @@ pub struct Night {
     pub jobs: usize,
     /// The directory for the runs in progress, if it is not the night's.
     pub scratch: Option<PathBuf>,
-    /// The part of the budget that the follow-up of findings may take.
-    pub follow_up_ms: u64,
-    /// The elapsed time at which a follow-up has last ended.
-    pub followed_up_at_ms: Option<u64>,
+    pub follow_up: FollowUpTime,
 }
 
 impl Night {
@@ -79,34 +77,40 @@ impl Night {
         self.manifest.budget_ms.saturating_sub(self.resumed_at_ms())
     }
 
-    /// Returns the time to leave for the follow-up after `done`, which is none while it has no work.
-    fn reserved_ms(&self, done: &[Entry]) -> u64 {
+    /// Returns true if a run of `done` has a finding that no follow-up has seen yet.
+    fn has_news(&self, done: &[Entry]) -> bool {
         let system_of =
             |case: &str| self.cases.iter().find(|it| it.name() == case).map(|it| &it.info.system);
+        let since_ms = self.follow_up.ended_at_ms;
         let is_news = |entry: &Entry| {
             entry.assessment.open_findings().any(|finding| {
                 let tracked = system_of(&entry.case)
                     .and_then(|it| self.register.of(it, &self.register.name_of(it, finding)));
-                tracked.is_none_or(|it| !it.is_open() || it.follow_up.is_none())
+                tracked.is_none_or(|it| {
+                    !it.is_open() || (it.follow_up.is_none() && since_ms.is_none())
+                })
             })
         };
+        let mut recent = done.iter().filter(|it| since_ms.is_none_or(|ms| it.ended_ms > ms));
+        self.follow_up.is_left() && recent.any(is_news)
+    }
+
+    /// Returns true if the follow-up has work after `done`, and time for it.
+    fn awaits_follow_up(&self, done: &[Entry]) -> bool {
         let is_unfinished = |it: &&Tracked| {
             it.is_open()
                 && it.follow_up.as_ref().is_some_and(|it| !it.is_finished())
                 && self.cases.iter().any(|case| case.info.system == it.system)
         };
-        let has_work = || match self.followed_up_at_ms {
-            Some(ms) => done.iter().filter(|it| it.ended_ms > ms).any(is_news),
-            None => self.register.findings().iter().any(is_unfinished) || done.iter().any(is_news),
-        };
-        if self.follow_up_ms > 0 && has_work() { self.follow_up_ms } else { 0 }
+        let may_continue = self.follow_up.is_left() && !self.follow_up.has_had_last_turn;
+        self.has_news(done) || (may_continue && self.register.findings().iter().any(is_unfinished))
     }
 
     fn resumed_at_ms(&self) -> u64 {
         self.done
             .iter()
             .map(|entry| entry.ended_ms)
-            .chain(self.followed_up_at_ms)
+            .chain(self.follow_up.ended_at_ms)
             .max()
             .unwrap_or(0)
     }
@@ -127,6 +131,8 @@ pub(super) struct Over {
     pub(super) interrupted: bool,
     /// True if the runs have left time for a follow-up.
     pub(super) has_left_time: bool,
+    /// If they have only paused for it, the time that the required test cases still need.
+    pub(super) required_ms: Option<u64>,
 }
 
 /// Runs the rest of `night` in `night_dir`. After each run, calls `on_entry` with all results.
@@ -141,12 +147,7 @@ pub(super) async fn run(
     mut on_entry: impl FnMut(&[Entry]),
 ) -> Result<Over, Failure> {
     let mut done = night.done.clone();
-    // The runs that were in progress when the nightly was killed start over.
-    for run in subdirectories(&night_dir.join("runs")) {
-        if !done.iter().any(|entry| run.ends_with(&entry.run)) {
-            let _ = fs::remove_dir_all(run);
-        }
-    }
+    remove_unfinished(night_dir, &done);
     let scratch = night.scratch.as_ref().map(|dir| Scratch::create(dir, night_dir)).transpose()?;
     let work_dir = scratch.as_ref().map_or(night_dir, Scratch::path);
     let mut blocked = night.blocked.clone();
@@ -165,10 +166,14 @@ pub(super) async fn run(
     let before_ms = night.resumed_at_ms();
     let started = Instant::now();
     let spent_ms = move || before_ms + as_millis(started.elapsed());
-    let mut ended_early = None;
+    let (mut ended_early, mut is_pausing) = (None, false);
     loop {
-        let search_ms = night.manifest.budget_ms.saturating_sub(night.reserved_ms(&done));
+        let reserved_ms = if night.awaits_follow_up(&done) { night.follow_up.share_ms } else { 0 };
+        let search_ms = night.manifest.budget_ms.saturating_sub(reserved_ms);
         let source = || {
+            if is_pausing {
+                return None;
+            }
             let reserved = archive.reserve(night_dir, MIN_FREE_BYTES);
             let of_scratch = || scratch.as_ref()?.lack_of_space(MIN_FREE_BYTES);
             ended_early = reserved.err().map(|full| full.to_string()).or_else(of_scratch);
@@ -228,17 +233,43 @@ pub(super) async fn run(
         done.push(entry);
         schedule_scenarios(night, &done, planned.case, &mut agenda);
         on_entry(&done);
-        for case in unavailable(&night.cases, &done) {
-            agenda.leave_out([case]);
-            let case = &night.cases[case];
-            if case.info.unsupported.is_none() && done.iter().all(|it| it.case != case.name()) {
-                done.push(skip(case, "the system failed to start in every run", night_dir)?);
-            }
-        }
+        // A scenario that is due may yet show that the finding is a known issue.
+        is_pausing = night.has_news(&done) && !agenda.has_urgent_runs();
+        skip_unavailable(night, night_dir, &mut done, &mut agenda)?;
     }
     let (evicted, interrupted) = (archive.into_evicted(), interrupts.is_stopped());
-    let has_left_time = night.reserved_ms(&done) > 0;
-    Ok(Over { done, spent_ms: spent_ms(), ended_early, evicted, interrupted, has_left_time })
+    let (has_left_time, spent_ms) = (night.awaits_follow_up(&done), spent_ms());
+    let required_ms =
+        agenda.required_ms(|case| night.weight_of(&night.cases[case])) / night.jobs as u64;
+    let left_ms = night.manifest.budget_ms.saturating_sub(spent_ms);
+    let required_ms = (is_pausing && agenda.next(left_ms).is_some()).then_some(required_ms);
+    Ok(Over { done, spent_ms, ended_early, evicted, interrupted, has_left_time, required_ms })
+}
+
+/// Removes the runs that were in progress when the night was killed, so that they start over.
+fn remove_unfinished(night_dir: &Path, done: &[Entry]) {
+    for run in subdirectories(&night_dir.join("runs")) {
+        if !done.iter().any(|entry| run.ends_with(&entry.run)) {
+            let _ = fs::remove_dir_all(run);
+        }
+    }
+}
+
+/// Takes the test cases that never start off the agenda.
+fn skip_unavailable(
+    night: &Night,
+    night_dir: &Path,
+    done: &mut Vec<Entry>,
+    agenda: &mut Agenda,
+) -> anyhow::Result<()> {
+    for case in unavailable(&night.cases, done) {
+        agenda.leave_out([case]);
+        let case = &night.cases[case];
+        if case.info.unsupported.is_none() && done.iter().all(|it| it.case != case.name()) {
+            done.push(skip(case, "the system failed to start in every run", night_dir)?);
+        }
+    }
+    Ok(())
 }
 
 /// Schedules the scenarios that can settle what the last run of `done`, of `case`, has left open.

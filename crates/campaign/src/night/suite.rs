@@ -489,7 +489,7 @@ fn plan(
 /// Builds a test case per system for each variant of a built-in scenario, and for each file.
 fn scenario_cases(file: &File) -> Result<Vec<Labelled>, Failure> {
     let mut cases = Vec::new();
-    for argument in &file.scenarios {
+    for argument in &scenario::with_files(&file.scenarios)? {
         let found = scenario::find(std::slice::from_ref(argument))?;
         let is_name = argument.contains('*') || scenario::source_of(argument).is_some();
         let is_built_in = argument == "all" || (is_name && !Path::new(argument).is_file());

@@ -125,6 +125,9 @@ pub struct Frame {
     pub evicted: Vec<PathBuf>,
     #[serde(skip)]
     pub interrupted: bool,
+    /// True while the runs wait for a follow-up.
+    #[serde(skip)]
+    pub is_paused: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shard: Option<Shard>,
     /// The shards of a merged night.

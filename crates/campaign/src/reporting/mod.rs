@@ -25,5 +25,6 @@ pub use content::{Report, Status};
 pub(crate) use details::{pair_items, section_of};
 pub(crate) use finding::{Reported, Standing};
 pub use finding_page::{FindingLinks, finding_body};
+pub(crate) use page::standalone;
 pub use page::{Links, Point, STYLE, page_body, status_label};
 pub use text::Extent;

@@ -84,7 +84,7 @@ pub(super) fn page(report: &Report, dir: &Path, trend: &[Point]) -> String {
     standalone(&title, &html! { h1 { (report.title()) } (page_body(report, dir, trend, &links)) })
 }
 
-pub(super) fn standalone(title: &str, body: &Markup) -> String {
+pub(crate) fn standalone(title: &str, body: &Markup) -> String {
     let page = html! { (DOCTYPE) html lang="en" { head { (head(title, &[STYLE])) } body { main { (body) } } } };
     inert(&page.into_string())
 }

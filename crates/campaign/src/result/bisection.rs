@@ -2,16 +2,17 @@
 //!
 //! A reproduction proves that a build is bad. A build is good once it has passed so many attempts
 //! that a bad one would rarely do so, at the [rate](crate::result::Rate) measured on the bad builds. The
-//! accepted risk is divided among the good builds that the search can meet.
+//! accepted risk is divided among the builds that the search can mistake for good ones.
 //!
 //! 1. The two ends take turns until one reproduces the defect. That decides whether the search is
 //!    for the build that introduced it or for the one that fixed it.
 //! 2. That end continues until [`MIN_HITS`] reproductions have measured the rate.
-//! 3. The other end must be good.
-//! 4. The middle of the undecided builds is tried. One that cannot be judged is skipped.
+//! 3. The other end must seem good, for which a few passes are enough.
+//! 4. The middle of the remaining builds is tried in the same way. One that cannot be judged is skipped.
+//! 5. The neighbor of the first bad build must be good. If it is bad, the search continues beyond it.
 //!
-//! Each step starts from all counts again. If later builds lower the rate, a build that seemed good
-//! gets further attempts.
+//! So a result rests only on the attempts on two neighbors. Each step starts from all counts again. If
+//! later builds lower the rate, a build that seemed good gets further attempts.
 //!
 //! The search assumes that the defect comes or goes only once in the list.
 
@@ -22,6 +23,8 @@ use serde::{Deserialize, Serialize};
 use super::rate::Rate;
 
 const MIN_HITS: u32 = 4;
+/// The accepted probability that a bad build seems good. That costs only further attempts.
+const DETOUR_RISK: f64 = 0.2;
 /// A build is skipped after this many attempts without a result, if most of its attempts had none.
 const MAX_INCONCLUSIVE: u32 = 3;
 
@@ -43,6 +46,9 @@ pub(crate) struct Trial {
     /// The defects of the target that the reproductions had.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) shown: BTreeSet<String>,
+    /// True if a night has passed the test case on this build, possibly with other steps.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_passed_night: bool,
 }
 
 impl Trial {
@@ -60,7 +66,7 @@ impl Trial {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+enum Standing {
     Undecided,
     Good,
     Bad,
@@ -68,7 +74,7 @@ pub(crate) enum Standing {
 }
 
 impl Standing {
-    pub(crate) const fn name(self) -> &'static str {
+    const fn name(self) -> &'static str {
         match self {
             Self::Undecided => "undecided",
             Self::Good => "good",
@@ -119,12 +125,22 @@ impl Search {
     /// Returns the number of passed attempts that make a build good.
     pub(crate) fn required_passes(&self) -> u32 {
         // The good end, and one build for each halving.
-        let good_builds = 1 + self.builds.len().saturating_sub(1).next_power_of_two().ilog2();
+        let expected = 1 + self.builds.len().saturating_sub(1).next_power_of_two().ilog2();
+        // A detour adds builds. The bad end was never a candidate.
+        let tried = self.builds.iter().filter(|it| it.attempts() > 0).skip(1).count();
+        let candidates = expected.max(u32::try_from(tried).unwrap_or(u32::MAX));
         let rate = self.rate();
-        rate.runs_to_exclude(self.risk / f64::from(if rate.hits == 0 { 1 } else { good_builds }))
+        rate.runs_to_exclude(self.risk / f64::from(if rate.hits == 0 { 1 } else { candidates }))
     }
 
-    pub(crate) fn standings(&self) -> Vec<Standing> {
+    /// Returns for each build whether the search may go on as if it were good.
+    pub(crate) fn presumed_good(&self) -> Vec<bool> {
+        let passes = self.rate().runs_to_exclude(DETOUR_RISK).min(self.required_passes());
+        let seems_good = |it: &Trial| it.has_passed_night || it.passed >= passes;
+        self.builds.iter().map(|it| it.reproduced == 0 && seems_good(it)).collect()
+    }
+
+    fn standings(&self) -> Vec<Standing> {
         let required = self.required_passes();
         let standing = |trial: &Trial| {
             let is_hopeless = trial.inconclusive >= MAX_INCONCLUSIVE.max(trial.rate().runs + 1);
@@ -139,6 +155,17 @@ impl Search {
             }
         };
         self.builds.iter().map(standing).collect()
+    }
+
+    /// Names the standing of each build. `None` if it was not tried.
+    pub(crate) fn results(&self) -> Vec<Option<&'static str>> {
+        let builds = self.builds.iter().zip(self.standings()).zip(self.presumed_good());
+        let result = |((trial, standing), is_presumed): ((&Trial, Standing), bool)| match standing {
+            Standing::Undecided if is_presumed => Some("probably good"),
+            Standing::Undecided if trial.attempts() == 0 => None,
+            standing => Some(standing.name()),
+        };
+        builds.map(result).collect()
     }
 
     /// Returns a lower bound of the probability that no good build has the defect.
@@ -172,16 +199,15 @@ impl Search {
         if bad_end != last {
             usable.reverse();
         }
-        if is_undecided(&usable[0]) {
-            return Step::Try(usable[0]);
-        }
-        let bad = usable.iter().position(is_bad).unwrap_or(0);
-        match usable[..bad].iter().rposition(is_good) {
-            None => done(Conclusion::Bad),
-            Some(good) if good + 1 == bad => {
+        let (presumed, bad) = (self.presumed_good(), usable.iter().position(is_bad).unwrap_or(0));
+        match usable[..bad].iter().rposition(|it| presumed[*it]) {
+            None if bad == 0 => done(Conclusion::Bad),
+            None => Step::Try(usable[0]),
+            Some(good) if good + 1 < bad => Step::Try(usable[good.midpoint(bad)]),
+            Some(good) if is_good(&usable[good]) => {
                 Step::Done(Conclusion::Boundary { good: usable[good], bad: usable[bad] })
             }
-            Some(good) => Step::Try(usable[good.midpoint(bad)]),
+            Some(good) => Step::Try(usable[good]),
         }
     }
 }
@@ -194,9 +220,11 @@ mod tests {
     use super::*;
 
     /// Searches builds that are each `b`ad, `g`ood, `u`nusable or `i`nconclusive.
+    /// A capital letter is a build that has passed a night.
     fn search(builds: &str, rate: f64, seed: u64) -> (Conclusion, Search) {
-        let (kinds, mut rng) = (builds.as_bytes(), stream(seed, "attempts"));
-        let builds = vec![Trial::default(); kinds.len()];
+        let (kinds, mut rng) = (builds.to_lowercase().into_bytes(), stream(seed, "attempts"));
+        let trial = |it: char| Trial { has_passed_night: it.is_uppercase(), ..Trial::default() };
+        let builds = builds.chars().map(trial).collect();
         let mut search = Search { builds, risk: 0.05, max_attempts: 60, earlier: Rate::default() };
         loop {
             let position = match search.next() {
@@ -231,6 +259,18 @@ mod tests {
         ] {
             assert_eq!(search(builds, 1.0, 0).0, expected, "{builds}");
         }
+    }
+
+    #[test]
+    fn only_the_parent_of_the_culprit_needs_all_passes() {
+        let attempts = |builds| {
+            let (found, search) = search(builds, 1.0, 0);
+            (found, search.builds.iter().map(Trial::attempts).collect::<Vec<_>>())
+        };
+        let boundary = |good| Conclusion::Boundary { good, bad: good + 1 };
+        assert_eq!(attempts("gggggbbb"), (boundary(4), vec![1, 0, 0, 1, 3, 1, 0, 4]));
+        assert_eq!(attempts("ggggggGb"), (boundary(6), vec![0, 0, 0, 0, 0, 0, 4, 4]));
+        assert_eq!(attempts("ggbBb").0, boundary(1), "a night can miss the defect");
     }
 
     #[test]

@@ -22,6 +22,11 @@ pub(crate) struct Rate {
 }
 
 impl Rate {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.runs == 0
+    }
+
     /// Returns the probability that a build with the defect passes `runs` runs in a row.
     pub(crate) fn miss_probability(self, runs: u32) -> f64 {
         let (misses, all) = (f64::from(self.runs.saturating_sub(self.hits)), f64::from(self.runs));

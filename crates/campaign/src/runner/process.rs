@@ -18,8 +18,10 @@ use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use rig::process::parent::PARENT;
 use rig::run::store;
-use tokio::process::{Child, Command};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::{Child, ChildStderr, Command};
 use tokio::task::spawn_blocking;
+use tracing::info;
 
 use super::assess::assess;
 use super::ending::{NO_VERDICT, Termination, check_unfinished};
@@ -181,7 +183,7 @@ fn command(args: &[String]) -> io::Result<Command> {
 }
 
 /// Runs a command of this program that ends with a verdict's exit code, and returns its standard
-/// output. Otherwise returns its error message.
+/// output. Otherwise returns its error message. Its progress lines become those of this process.
 pub(crate) async fn output_of(
     args: &[String],
     timeout: Duration,
@@ -189,10 +191,11 @@ pub(crate) async fn output_of(
 ) -> Result<String, String> {
     let child =
         command(args).and_then(|mut it| it.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn());
-    let child = child.map_err(|error| error.to_string())?;
-    let pid = pid_of(&child);
-    let output = tokio::select! {
-        output = child.wait_with_output() => output.map_err(|error| error.to_string())?,
+    let mut child = child.map_err(|error| error.to_string())?;
+    let (pid, stderr) = (pid_of(&child), child.stderr.take());
+    let ended = async { tokio::join!(child.wait_with_output(), relay(stderr)) };
+    let (output, log) = tokio::select! {
+        (output, log) = ended => (output.map_err(|error| error.to_string())?, log),
         () = tokio::time::sleep(timeout) => return Err(format!("it did not end within {} s", timeout.as_secs())),
         never = forward_signals(interrupts, pid) => match never {},
     };
@@ -200,8 +203,21 @@ pub(crate) async fn output_of(
         Some(code) if code < Exit::Usage as i32 => {
             Ok(String::from_utf8_lossy(&output.stdout).into_owned())
         }
-        _ => Err(last_message(&String::from_utf8_lossy(&output.stderr), Some(output.status))),
+        _ => Err(last_message(&log, Some(output.status))),
     }
+}
+
+/// Logs each line of `stderr`, and returns all of them.
+async fn relay(stderr: Option<ChildStderr>) -> String {
+    let (mut all, mut lines) = (String::new(), stderr.map(|it| BufReader::new(it).split(b'\n')));
+    while let Some(lines) = &mut lines
+        && let Ok(Some(line)) = lines.next_segment().await
+    {
+        let line = String::from_utf8_lossy(&line);
+        info!("  {}", line.trim());
+        all.extend([&line, "\n"]);
+    }
+    all
 }
 
 fn pid_of(child: &Child) -> Option<Pid> {

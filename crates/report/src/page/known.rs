@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use crate::Notices;
 use crate::bundle::defect::{Defect, Page};
 
 /// The sections of a finding's page that make sense outside this repository.
@@ -10,8 +11,7 @@ const SECTIONS: [&str; 4] = ["Cause", "Preconditions", "Workaround", "Upstream"]
 /// The known issues that a verdict shows.
 #[derive(Default)]
 pub struct Known {
-    /// A sentence on each issue.
-    pub sentences: Vec<String>,
+    pub notices: Notices,
     pub defects: Vec<Defect>,
 }
 

@@ -7,6 +7,7 @@
 //! | `lanes.rs` | timeline of individual operations | yes |
 //! | `partitions.rs` | replicas, leaders, ISRs and consumers per partition | yes |
 //! | `application.rs` | an application's backlog and partition owners | yes |
+//! | `episodes.rs` | the episodes of a steered run | yes |
 //! | `known.rs` | the descriptions of known issues | yes |
 //! | `terms.rs` | the meanings of anomalies and other names | yes |
 //! | `mod.rs` | assembles the page | yes |
@@ -18,6 +19,7 @@
 //! Charts use uPlot, which is vendored in `uplot/` with its license.
 
 mod application;
+mod episodes;
 mod head;
 mod known;
 mod lanes;
@@ -35,6 +37,7 @@ use checkers::diagnosis::anomaly_order::rank;
 use checkers::diagnosis::history_lines::source_of;
 use checkers::{CheckReport, Example, SHORTAGE, SituationReport, Validity, times_of};
 use cluster::Syntax;
+use episodes::{Episode, episodes};
 use history::risky_state::RiskyState;
 use known::Description;
 use lanes::{Lanes, lanes};
@@ -79,8 +82,7 @@ struct Header {
     in_progress: bool,
     /// The command that prints the full details.
     command: String,
-    /// A sentence on each known issue that the verdict shows.
-    known_issues: Vec<String>,
+    notices: crate::Notices,
     descriptions: Vec<Description>,
     overview: Option<Screen>,
 }
@@ -91,7 +93,8 @@ struct Data<'a> {
     title: &'a str,
     valid: String,
     headline: String,
-    known_issues: &'a [String],
+    #[serde(flatten)]
+    notices: &'a crate::Notices,
     descriptions: &'a [Description],
     terms: Vec<(&'a str, &'static str)>,
     overview: &'a Option<Screen>,
@@ -115,6 +118,7 @@ struct Data<'a> {
     warnings: Vec<String>,
     anomalies: Vec<AnomalyView<'a>>,
     faults: Vec<Fault<'a>>,
+    episodes: Vec<Episode>,
     errors: Vec<(String, u64)>,
     application: Option<Application<'a>>,
     rates: Rates,
@@ -218,7 +222,7 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
         title: &header.title,
         valid: verdict.valid.to_string(),
         headline: verdict.headline(),
-        known_issues: &header.known_issues,
+        notices: &header.notices,
         descriptions: &header.descriptions,
         terms: terms::terms(verdict),
         overview: &header.overview,
@@ -242,6 +246,7 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
         warnings: verdict.warnings_with_lines(),
         anomalies: anomalies(context, &explanations, &times),
         faults: faults(context),
+        episodes: episodes(history),
         errors: errors.collect(),
         application: application(history),
         rates: rates(history),
@@ -428,8 +433,12 @@ mod tests {
             run_dir: None,
             started_ns: None,
         };
-        let terminal =
-            crate::terminal::verdict_report(&verdict, &[], &[], crate::terminal::Shown::All);
+        let terminal = crate::terminal::verdict_report(
+            &verdict,
+            &[],
+            &crate::Notices::default(),
+            crate::terminal::Shown::All,
+        );
         for text in [page(&context, &Header::default()).unwrap(), terminal] {
             let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
             assert!(text.contains("(line 1): end index 70"), "{text}");

@@ -226,8 +226,17 @@ function strip(parent, title, rows, items, height) {
   parent.lastElementChild.append(readout);
 }
 
+/* Numbers the episodes in a row, because few of their names would fit there. */
+function episodeStrip(parent) {
+  if (run.episodes.length === 0) return;
+  const items = run.episodes.map(({ name, from, to }, index) => [0, from, to, index + 1 + ". " + name, { color: "faint", text: true }]);
+  strip(parent, "Episodes", [""], items, 72);
+  parent.append(element("ol", { class: "episodes small" }, ...run.episodes.map(({ name, from }) => element("li", {}, name + ", from " + seconds(from)))));
+}
+
 /* Draws one row for each kind of fault, and more where faults of a kind or their labels overlap. */
 function faultStrip(parent) {
+  episodeStrip(parent);
   // Faults on an application have rows of their own.
   const kindOf = (fault) => (run.application && /\b(app\d|service-)/.test(fault.target) ? "app: " : "") + fault.name;
   const [rows, items] = [[], []];
@@ -481,6 +490,23 @@ function proof(example) {
   return box;
 }
 
+/* Returns a link from `source` to its row in `events`, or only its text if `moments` lack it. */
+function citation(source, moments, events) {
+  const place = source.replace(/^line /, ":");
+  const index = moments.findIndex((moment) => moment.cited && moment.place.endsWith(place));
+  if (index < 0) return source;
+  const link = element("a", { href: "#", title: moments[index].who + ": " + moments[index].what }, source);
+  link.addEventListener("click", (event) => {
+    event.preventDefault();
+    events.open = true;
+    const row = events.querySelectorAll("tr")[index];
+    row.tabIndex = -1;
+    row.scrollIntoView({ block: "center" });
+    row.focus();
+  });
+  return link;
+}
+
 /* Returns one box for each cause, with its ranges, its timeline and the anomalies that it explains. */
 function findings() {
   const unlisted = new Set(run.anomalies.filter(isConsequence));
@@ -493,9 +519,12 @@ function findings() {
       element("h2", {}, "Cause: " + cause + (first.basis === "inferred" ? " (inferred)" : "")),
       element("p", {}, first.summary),
       element("ul", { class: "scroll" }, ...group.map((finding) => element("li", { title: finding.summary }, finding.extent))),
-      element("p", { class: "small" }, "Evidence: " + first.sources.join(", ")),
     );
-    if (first.explanation) box.append(element("details", {}, element("summary", {}, "Timeline"), timeline(first.explanation.moments)));
+    const moments = first.explanation?.moments ?? [];
+    const events = element("details", {}, element("summary", {}, "Timeline"), timeline(moments));
+    const citations = first.sources.flatMap((source, index) => [index > 0 ? ", " : "", citation(source, moments, events)]);
+    box.append(element("p", { class: "small" }, "Evidence: ", ...citations));
+    if (first.explanation) box.append(events);
     const consequences = [...unlisted].filter((found) => group.some((finding) => finding.consequences[found.name]));
     if (consequences.length > 0) {
       const counts = consequences.map((found) => found.name + " \u00d7 " + found.count.toLocaleString("en"));
@@ -609,6 +638,8 @@ function head(parent) {
     element("p", { class: "verdict " + run.valid }, VERDICTS[run.valid] + ": " + run.headline),
     ...run.known_issues.map((sentence) => element("p", {}, element("b", {}, "Known issue: "), sentence)),
     ...run.descriptions.map(({ title, url }, index) => element("p", {}, "Description: ", element("a", { href: url ?? "#known-issue-" + index }, title))),
+    ...(run.not_known ? [element("p", {}, element("b", {}, "Not known: "), run.not_known)] : []),
+    ...(run.next ? [element("p", {}, element("b", {}, "Next: "), element("code", {}, run.next))] : []),
     ...brokerOverview(),
     ...run.findings.slice(0, 1).map((finding) => element("p", {}, element("b", {}, "Cause: " + finding.cause + (finding.basis === "inferred" ? " (inferred). " : ". ")), finding.summary)),
     ...run.reasons.slice(0, run.valid === "unknown" ? 1 : 0).map((reason) => element("p", {}, reason)),

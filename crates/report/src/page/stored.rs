@@ -38,7 +38,7 @@ pub fn page_of_run(
         started_at,
         in_progress,
         command: format!("highwater {command} {path}"),
-        known_issues: known.sentences.clone(),
+        notices: known.notices.clone(),
         descriptions: known.descriptions(),
         overview: None,
     };
@@ -63,11 +63,9 @@ pub fn page_of_input(
     let overview = overview.map(|it| Screen::new(it, Limits::PAGE));
     // A history never names the source of its build, so only the checksum identifies a fork.
     let software = Build::recorded(&input.history).map(|it| format!("{it}, "));
-    let (title, known_issues) =
-        (software.unwrap_or_default() + &input.name, known.sentences.clone());
+    let (title, notices) = (software.unwrap_or_default() + &input.name, known.notices.clone());
     let descriptions = known.descriptions();
-    let header =
-        Header { title, started_at, known_issues, descriptions, overview, ..Header::default() };
+    let header = Header { title, started_at, notices, descriptions, overview, ..Header::default() };
     render(&Context::of(input), &header)
 }
 

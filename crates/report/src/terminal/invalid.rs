@@ -10,7 +10,8 @@ use checkers::{Anomaly, Example, Validity};
 use checkers::{HOST_CHECKERS, Verdict};
 
 use super::rows::{list_row, row};
-use super::{example_line, headline, known_issues};
+use super::{example_line, headline, notice_lines};
+use crate::Notices;
 use crate::explain::{Diagnosis, brief_report, cause_groups};
 use crate::permissions::occurrences;
 use crate::plain_text::{wrapped, wrapped_with_log};
@@ -23,9 +24,9 @@ const KEPT_ROWS: [&str; 6] =
 pub(super) fn invalid_summary(
     verdict: &Verdict,
     diagnoses: &[Diagnosis],
-    known: &[String],
+    notices: &Notices,
 ) -> String {
-    let mut text = format!("\n{}\n{}", headline(verdict), known_issues(known));
+    let mut text = format!("\n{}\n{}", headline(verdict), notice_lines(notices));
     for name in HOST_CHECKERS {
         let report = verdict.checkers.get(name).filter(|it| it.valid != Validity::True);
         if let Some(reason) = report.and_then(|it| it.reasons.first()) {

@@ -40,7 +40,7 @@ fn report(verdict: &Verdict, all: bool) -> String {
     plan.cluster.app = serde_json::from_value(app).unwrap();
     plan.nemesis.left_out.insert("power-off".parse().unwrap(), "needs root".to_owned());
     let test = TestFile::begin(plan, BTreeMap::new());
-    run_report(&RunDir::open(dir.path().to_owned()), &test, verdict, &[], all)
+    run_report(&RunDir::open(dir.path().to_owned()), &test, verdict, &Notices::default(), all)
 }
 
 #[test]
@@ -84,9 +84,10 @@ fn valid_report_fits_the_limit_with_an_application_and_many_warnings_and_permiss
     let allowed = Anomaly { count: 1, valid: Validity::True, ..Anomaly::default() };
     verdict.anomalies =
         checkers::ANOMALIES.iter().map(|name| ((*name).to_owned(), allowed.clone())).collect();
-    for text in
-        [report(&verdict, false), verdict_report(&verdict, &[], &[], Shown::FirstOf("--all"))]
-    {
+    for text in [
+        report(&verdict, false),
+        verdict_report(&verdict, &[], &Notices::default(), Shown::FirstOf("--all")),
+    ] {
         assert!(text.lines().count() <= MAX_VALID_LINES, "{text}");
         assert!(text.contains("  application ") && text.contains("  failover "), "{text}");
         assert!(text.contains("40 not shown") && text.contains("; 39 more"), "{text}");
@@ -194,9 +195,20 @@ fn shortage_precedes_the_warnings_of_an_unknown_verdict() {
 #[test]
 fn known_issue_follows_the_headline_of_each_report() {
     let verdict = Verdict { valid: Validity::False, ..verdict(0) };
-    let known = ["a.b also occurs on stock Kafka.".to_owned()];
+    let known = Notices {
+        known_issues: vec!["a.b also occurs on stock Kafka.".to_owned()],
+        not_known: Some("c.d does not.".to_owned()),
+        next: Some("highwater bisect run".to_owned()),
+    };
     let full = verdict_report(&verdict, &[], &known, Shown::All);
     for text in [full, invalid_summary(&verdict, &[], &known)] {
-        assert_eq!(text.lines().nth(2), Some("  known issue: a.b also occurs on stock Kafka."));
+        assert_eq!(
+            text.lines().skip(2).take(3).collect::<Vec<_>>(),
+            [
+                "  known issue: a.b also occurs on stock Kafka.",
+                "  not known: c.d does not.",
+                "  next: highwater bisect run"
+            ]
+        );
     }
 }

@@ -1,24 +1,27 @@
 //! Resolves scenario arguments to built-in scenarios or files.
 
+use std::collections::BTreeSet;
+use std::fs;
 use std::path::Path;
 
 use cluster::no_such;
 
-use super::file::{Scenario, ours, track_record};
+use super::file::{Scenario, ours, source_of, track_record};
 use super::problems::problems;
 use crate::process::exit::Failure;
 use crate::process::text_file::written_text;
 
-/// Resolves `all`, `NAME`, `NAME/VARIANT`, a pattern with `*` or a file path to scenarios, one per variant.
+/// Resolves `all`, `NAME`, `NAME/VARIANT`, a pattern with `*`, a file or a directory to scenarios, one per
+/// variant.
 ///
 /// # Errors
 /// Fails if a name is unknown or a file is invalid. File errors include line numbers.
 pub fn find(arguments: &[String]) -> Result<Vec<Scenario>, Failure> {
     let ours = ours()?;
     let mut found = Vec::new();
-    for text in arguments {
+    for text in &with_files(arguments)? {
         let path = Path::new(text);
-        if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml")) {
+        if is_toml(path) {
             found.extend(from_file(path)?.variants());
             continue;
         }
@@ -50,6 +53,42 @@ pub fn find(arguments: &[String]) -> Result<Vec<Scenario>, Failure> {
     Ok(found)
 }
 
+/// Replaces each directory among `arguments` by its scenario files, and each path whose name is a pattern
+/// for `.toml` files by the files that match.
+///
+/// # Errors
+/// Fails if there are none.
+pub fn with_files(arguments: &[String]) -> Result<Vec<String>, Failure> {
+    let mut all = Vec::new();
+    for text in arguments {
+        let path = Path::new(text);
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let (dir, pattern) = if path.is_dir() && text != "all" && source_of(text).is_none() {
+            (path, "*.toml")
+        } else if name.contains('*') && is_toml(path) && !path.exists() {
+            (path.parent().unwrap_or(path), &*name)
+        } else {
+            all.push(text.clone());
+            continue;
+        };
+        let entries = fs::read_dir(Path::new(".").join(dir)).into_iter().flatten().flatten();
+        let names = entries.map(|it| it.file_name().to_string_lossy().into_owned());
+        // Editors and archivers leave hidden files, which a shell would skip too.
+        let names: BTreeSet<_> =
+            names.filter(|it| !it.starts_with('.') && matches(pattern, it)).collect();
+        if names.is_empty() {
+            let wanted = dir.join(pattern);
+            return Err(Failure::bad_data(format!("no file matches {}", wanted.display())));
+        }
+        all.extend(names.iter().map(|it| dir.join(it).to_string_lossy().into_owned()));
+    }
+    Ok(all)
+}
+
+fn is_toml(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"))
+}
+
 /// Returns true if `name` is `pattern`, in which each `*` stands for any text.
 fn matches(pattern: &str, name: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('*') else { return pattern == name };
@@ -70,4 +109,23 @@ fn from_file(path: &Path) -> Result<Scenario, Failure> {
             found.join("\n")
         })
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directory_and_pattern_stand_for_their_scenario_files() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["b.toml", "a.toml", "._a.toml", "a.md"] {
+            fs::write(dir.path().join(name), source_of("calm").unwrap()).unwrap();
+        }
+        let names = |end: &str| {
+            let found = find(&[format!("{}{end}", dir.path().display())])?;
+            Ok::<String, Failure>(found.into_iter().map(|it| it.name).collect())
+        };
+        assert_eq!(["", "/*.toml", "/b*.toml"].map(|it| names(it).unwrap()), ["ab", "ab", "b"]);
+        assert!(names("/c*.toml").unwrap_err().message.starts_with("no file matches"));
+    }
 }

@@ -44,7 +44,7 @@ mod write;
 
 pub use file::{Bug, Expectation, LoadShape, Scenario, guide, ours, source_of, track_record};
 pub use from_plan::scenario_file;
-pub use lookup::find;
+pub use lookup::{find, with_files};
 pub use outcome::{Outcome, compare, compare_run};
 pub use plan::{PlannedScenario, plan_all};
 pub(crate) use play::{Observers, Player};

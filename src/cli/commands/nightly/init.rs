@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use campaign::bisect::last_release_up_to;
+use campaign::known::last_release_up_to;
 use campaign::night;
 use checkers::listed;
 use rig::process::console::print;

@@ -4,6 +4,7 @@ mod dry_run;
 mod init;
 mod output;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use campaign::night::{
 use campaign::notify::Announcement;
 use campaign::{Outcome, Shard, default_jobs, known};
 use chrono::{Datelike as _, Utc};
-use rig::plan::durations::{as_millis, millis};
+use rig::plan::durations::millis;
 use rig::plan::fresh_seed;
 use rig::plan::system::SystemKind;
 use rig::process::console::{print, print_notice};
@@ -84,6 +85,14 @@ fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
     let seed = args.seed.or_else(|| args.shard.map(|_| seed_of_today()));
     let (mut manifest, mut cases, plan) = load(args, seed.unwrap_or_else(fresh_seed))?;
     announce_suite(args.suite.as_deref(), args.output.quiet);
+    if args.suite.is_none() && !args.output.quiet && !args.dry_run {
+        let systems: BTreeSet<_> = cases.iter().map(|it| it.info.system.as_str()).collect();
+        print_notice(&format!(
+            "it runs for {} on {}; --dry-run lists its test cases",
+            humantime::format_duration(args.budget),
+            Vec::from_iter(systems).join(" and ")
+        ));
+    }
     can_store_in(&args.results)?;
     if let Some(dir) = &args.scratch {
         fs::create_dir_all(dir).map_err(|error| {
@@ -109,8 +118,7 @@ fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
         done,
         jobs: args.jobs.map_or(default_jobs(SystemKind::Highwater), usize::from),
         scratch: args.scratch.clone(),
-        follow_up_ms: follow_ups.as_ref().map_or(0, |_| as_millis(plan.share_of(args.budget))),
-        followed_up_at_ms: None,
+        follow_up: follow_ups.as_ref().map(|_| plan.time_in(args.budget)).unwrap_or_default(),
     };
     if args.dry_run {
         let (format, is_verbose) = (args.output.format, args.output.verbose > 0);

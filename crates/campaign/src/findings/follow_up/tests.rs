@@ -21,7 +21,10 @@ pub(crate) fn play(follow_up: &mut FollowUp, limit: usize) -> Vec<Task> {
         match task {
             Task::Shrink => {
                 let rate = Rate { hits: 4, runs: 4 };
-                follow_up.test = Some(RegressionTest { steps: 3, rate, is_whole: false });
+                let test =
+                    RegressionTest { steps: 3, rate, is_whole: false, fails_on_baseline: false };
+                follow_up
+                    .set_test(test, Trial { reproduced: 1, is_proven: true, ..Trial::default() });
             }
             Task::Try(which) => {
                 let trial = &mut follow_up.tried_mut(which).unwrap().trial;
@@ -29,6 +32,7 @@ pub(crate) fn play(follow_up: &mut FollowUp, limit: usize) -> Vec<Task> {
                     (trial.reproduced, trial.is_proven) = (trial.reproduced + 1, true);
                     if which == Which::Baseline {
                         follow_up.compare_with_baseline(&run, &run[..1]);
+                        follow_up.distrust_test();
                     }
                 } else if trial.system.starts_with('i') {
                     trial.inconclusive += 1;
@@ -56,7 +60,7 @@ fn follow_up(builds: &str, baseline: &str) -> FollowUp {
 
 fn concluded(mut follow_up: FollowUp) -> (String, Option<String>) {
     play(&mut follow_up, usize::MAX);
-    let conclusions = follow_up.conclusions("kafka");
+    let conclusions = follow_up.conclusions("kafka", "it goes on");
     (conclusions.ownership.unwrap(), conclusions.introduced)
 }
 
@@ -91,7 +95,7 @@ fn run_with_two_defects_is_undecided_if_the_baseline_shows_only_one() {
     let mut follow_up = follow_up("b1", "b");
     follow_up.defects.push("c.d".to_owned());
     play(&mut follow_up, usize::MAX);
-    let conclusions = follow_up.conclusions("kafka");
+    let conclusions = follow_up.conclusions("kafka", "it goes on");
     assert_eq!(conclusions.ownership.unwrap(), "undecided");
     assert!(conclusions.baseline.unwrap().ends_with("but no attempt on the baseline had c.d"));
 }
@@ -106,8 +110,9 @@ fn stored_follow_up_continues_with_the_tasks_that_were_left() {
     for limit in 0..whole.len() {
         let mut first = follow_up("g1 g2 b3 b4", "g");
         play(&mut first, limit);
-        let conclusions = first.conclusions("kafka");
-        assert_eq!(conclusions.commits.is_some(), whole[limit] == Task::Shrink, "{conclusions:?}");
+        let conclusions = first.conclusions("kafka", "it goes on");
+        let is_confirmed = conclusions.introduced.as_deref() == Some("after g2, at or before b3");
+        assert_eq!(is_confirmed, whole[limit] == Task::Shrink, "{conclusions:?}");
         assert!(!first.is_finished());
         let mut second: FollowUp = serde_json::from_value(json!(first)).unwrap();
         assert_eq!(play(&mut second, usize::MAX), whole[limit..]);
@@ -118,7 +123,7 @@ fn stored_follow_up_continues_with_the_tasks_that_were_left() {
 fn finding_that_never_recurs_gets_no_test() {
     let mut follow_up = follow_up("g1", "g");
     assert!(!play(&mut follow_up, usize::MAX).contains(&Task::Shrink));
-    let conclusions = follow_up.conclusions("kafka");
+    let conclusions = follow_up.conclusions("kafka", "it goes on");
     assert_eq!(
         (conclusions.test_steps, &*conclusions.reproduces),
         (None, "in 0 of 19 attempts of the run's plan")
@@ -126,19 +131,54 @@ fn finding_that_never_recurs_gets_no_test() {
 }
 
 #[test]
-fn command_for_git_quotes_its_arguments_and_has_no_path_of_the_nights_host() {
-    let mut follow_up = follow_up("g;1 b2", "g");
-    play(&mut follow_up, usize::MAX);
-    let step =
-        "sh -c './gradlew clean jar || exit 125; highwater bisect 12345678 --git --systems kafka@.";
-    for (system, results, git, end) in [
-        ("kafka@.", "results", "git", "'"),
-        ("kafka@./k", "results", "git -C ./k", r#" --results "$0"' "$PWD"/results"#),
-        ("kafka@./k", "/r s", "git -C ./k", r" --results '\''/r s'\'''"),
-    ] {
-        let commands =
-            follow_up.conclusions("kafka").commands("12345678", system, results.as_ref());
-        let expected = format!("{git} bisect start b2 'g;1' && {git} bisect run {step}{end}");
-        assert_eq!(commands[1].1, expected);
+fn test_from_a_head_start_replaces_the_plan_unless_the_baseline_fails_it() {
+    let played = |baseline| {
+        let mut follow_up = follow_up("g1 b2", baseline);
+        follow_up.give_head_start(300_000);
+        let tasks = play(&mut follow_up, usize::MAX);
+        assert_eq!(tasks[..2], [Task::Shrink, Task::Try(Which::Baseline)]);
+        let own = tasks.iter().filter(|it| **it == Task::Try(Which::Own)).count();
+        (own, follow_up.conclusions("kafka", "").reproduces)
+    };
+    assert_eq!(played("g"), (0, "in 5 of 5 attempts of a test of 3 steps".to_owned()));
+    let both = "in 4 of 4 attempts of the run's plan, and in 4 of 4 of a test of 3 steps, which the \
+                baseline fails too";
+    assert_eq!(played("b"), (4, both.to_owned()));
+}
+
+#[test]
+fn head_start_without_a_test_leaves_the_rest_of_the_time_for_the_end() {
+    let mut follow_up = follow_up("b1", "g");
+    follow_up.give_head_start(60_000);
+    assert_eq!(follow_up.shrink_time_left().as_secs(), 360);
+    follow_up.shrink_ms = 350_000;
+    follow_up.end_shrink_time();
+    assert_eq!(follow_up.next(Stage::Shrinking), Some(Task::Try(Which::Own)));
+    assert_eq!(follow_up.shrink_time_left().as_secs(), 1_450);
+    assert_eq!(play(&mut follow_up, usize::MAX).last(), Some(&Task::Shrink));
+    assert!(!follow_up.runs_test);
+}
+
+#[test]
+fn own_runs_of_a_night_count_only_for_a_finding_that_recurs() {
+    for (builds, attempts, expected) in [("b1", 1, "in 4 of 4"), ("g1", 19, "in 0 of 19")] {
+        let own_runs = Rate { hits: 3, runs: 3 };
+        let mut follow_up = FollowUp { own_runs, ..follow_up(builds, "g") };
+        play(&mut follow_up, usize::MAX);
+        assert_eq!(follow_up.own.trial.attempts(), attempts);
+        assert!(follow_up.conclusions("kafka", "").reproduces.starts_with(expected), "{builds}");
     }
+}
+
+#[test]
+fn earlier_night_gives_a_range_of_commits_before_any_attempt() {
+    let mut follow_up = follow_up("g1 g;2 g3 b4", "g");
+    assert_eq!(follow_up.conclusions("kafka", "").commits, None);
+    follow_up.earlier[1].trial.has_passed_night = true;
+    let conclusions = follow_up.conclusions("kafka", "it goes on");
+    assert_eq!(
+        conclusions.commands("12345678", "kafka@./k", "r s".as_ref())[0].1,
+        "highwater bisect 12345678 --systems kafka@./k --commits 'g;2..b4' --results 'r s'"
+    );
+    assert_eq!(conclusions.introduced.unwrap(), "probably after g;2, at or before b4; it goes on");
 }

@@ -77,6 +77,22 @@ cases! {
         Keep("v3: loss"),
         Night("v4: loss", &[NEW, "after v2, at or before v3", "attempts of a test of 3 steps"]),
     ],
+    night_without_time_for_a_bisection_takes_its_range_from_the_night_before: [
+        Configure("follow-up = 0.5"),
+        Night("v1: valid", &[PASSED]),
+        Do(|team| {
+            let report = team.night_within("v2: loss", BUDGET_MS, 0);
+            let words = report.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(words.contains("Introduced: probably after v1, at or before v2"), "{report}");
+            assert!(words.contains(" --commits v1..v2"), "{report}");
+        }),
+    ],
+    follow_up_starts_before_the_other_test_cases: [
+        Do(|team| team.add_scenario("second.toml")),
+        Configure("follow-up = 0.5"),
+        // The attempts take the build's second to fourth run, and the other scenario its fifth.
+        Night("v1: loss loss loss loss valid", &[NEW, "Reproduces: in 4 of 4 attempts", "4 failed, 1 passed"]),
+    ],
     defect_that_the_baseline_lacks_is_only_in_this_build: [
         Baseline("release: valid"),
         Configure("accept-baseline = true"),

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::findings::Register;
 use crate::known;
-use crate::night::{self, FollowUps, Manifest, Night, SUMMARY_FILE, Store, Suite};
+use crate::night::{self, FollowUpTime, FollowUps, Manifest, Night, SUMMARY_FILE, Store, Suite};
 use crate::reporting::Extent;
 use crate::runner::recorded::{Replay, write_build};
 
@@ -38,6 +38,13 @@ impl Team {
         team.configure(&format!("systems = 'highwater@{}/build'", team.dir.path().display()));
         team.configure(&format!("scenarios = '{}'", team.write(SCENARIO, text).display()));
         team
+    }
+
+    /// Adds a copy of the first scenario, which runs after it.
+    pub(super) fn add_scenario(&mut self, name: &str) {
+        let first = self.dir.path().join(SCENARIO);
+        let second = self.write(name, &fs::read_to_string(&first).unwrap());
+        self.suite[1] = format!("scenarios = ['{}', '{}']", first.display(), second.display());
     }
 
     /// Writes a file of the team, and returns its path.
@@ -147,17 +154,17 @@ impl Team {
         let _lock = store.lock().unwrap();
         let follow_ups =
             FollowUps::prepare(&follow_up, &results, (&cases, &mut manifest), QUOTA_BYTES).unwrap();
+        let share_ms = follow_ups.as_ref().map_or(0, |_| follow_up_ms);
         let mut night = Night {
             register: manifest.register(&results).unwrap(),
             manifest,
             cases,
             blocked: BTreeMap::new(),
             nights: store.history(None).unwrap(),
-            followed_up_at_ms: None,
             done: Vec::new(),
             jobs: 1,
             scratch: None,
-            follow_up_ms: follow_ups.as_ref().map_or(0, |_| follow_up_ms),
+            follow_up: FollowUpTime { share_ms, ..FollowUpTime::default() },
         };
         let dir = store.create_night().unwrap();
         night.manifest.write(&dir).unwrap();

@@ -5,14 +5,19 @@ use std::time::Duration;
 use rig::plan::system::SystemChoice;
 use rig::process::exit::Failure;
 
+use crate::night::FollowUpTime;
+
 /// The share of a suite that has a baseline, but does not set one.
 const DEFAULT_SHARE: f64 = 0.25;
 const MAX_SHARE: f64 = 0.9;
+/// The time that one finding usually needs. A short night without its own share spares it if it can.
+const USUAL_TIME: Duration = Duration::from_secs(15 * 60);
 
 #[derive(Clone, Debug, Default)]
 pub struct FollowUpPlan {
     /// The part of the budget that the follow-up may take.
     share: f64,
+    is_share_chosen: bool,
     /// The value of `--system` with which findings are compared.
     pub(in crate::night) baseline: Option<String>,
     pub(in crate::night) accepts_baseline: bool,
@@ -24,8 +29,9 @@ impl FollowUpPlan {
         baseline: Option<String>,
         accepts_baseline: bool,
     ) -> Result<Self, Failure> {
+        let is_share_chosen = share.is_some();
         let share = share.unwrap_or(if baseline.is_some() { DEFAULT_SHARE } else { 0.0 });
-        let plan = Self { share, baseline, accepts_baseline };
+        let plan = Self { share, is_share_chosen, baseline, accepts_baseline };
         let problem = match &plan.baseline {
             _ if !(0.0..=MAX_SHARE).contains(&share) => {
                 format!("follow-up = {share}: expected a share of the budget from 0 to {MAX_SHARE}")
@@ -54,8 +60,10 @@ impl FollowUpPlan {
     }
 
     /// Returns the part of `budget` that the follow-up may take.
-    pub fn share_of(&self, budget: Duration) -> Duration {
-        budget.mul_f64(self.share)
+    pub fn time_in(&self, budget: Duration) -> FollowUpTime {
+        let is_default = self.is_wanted() && !self.is_share_chosen;
+        let spare = is_default.then(|| USUAL_TIME.min(budget.mul_f64(MAX_SHARE)));
+        FollowUpTime::new(budget.mul_f64(self.share), spare.unwrap_or_default())
     }
 }
 

@@ -90,6 +90,9 @@ pub(super) fn resolve(
         if path.ends_with("verdict.json") && store::read_json::<Verdict>(path).is_ok() {
             return Err(bad_data(&name, "this is only a verdict; give its run or its history"));
         }
+        if path.extension().is_some_and(|it| it == "html") {
+            return Err(bad_data(&name, "this is a report; give its run or its history"));
+        }
         return Ok((vec![InputFile::new(path)?], None));
     }
     let run = match store::find(results, &name) {

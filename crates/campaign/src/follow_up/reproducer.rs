@@ -1,5 +1,4 @@
-//! Gives the findings of a night their tests and explanations. `shrink` and `explain` are child processes,
-//! as a user would start them.
+//! Gives a failure its regression test. `shrink` is a child process, as a user would start it.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -12,45 +11,41 @@ use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
 use rig::scenario::Scenario;
 use serde::Deserialize;
-use tracing::warn;
 
-use super::summary::Frame;
-use crate::findings::{FollowUp, Register, RegressionTest, Tracked, locate};
+use super::followed::Followed;
+use crate::findings::{FollowUp, Located, RegressionTest};
 use crate::replay::{Tally, Undecided, to_scenario};
 use crate::result::Rate;
 use crate::runner::{output_of, write_file};
 
-/// Fewer attempts than the defaults of `shrink`, because the follow-up measures the result again.
-const SHRINK_FLAGS: [&str; 3] = ["--attempts=2", "--confirm=4", "--format=json"];
+/// Fewer attempts than the defaults of `shrink`, because the follow-up measures the result again. It also
+/// needs the time that further reductions would take.
+const SHRINK_FLAGS: [&str; 4] = ["--attempts=2", "--confirm=4", "--max-steps=15", "--format=json"];
 /// The time that `shrink` needs beyond its budget, to read the run and stop its clusters.
 const SHRINK_MARGIN: Duration = Duration::from_secs(60);
-/// The time for all explanations of a night. The next night makes the rest.
-const EXPLAIN_TIME: Duration = Duration::from_secs(120);
 /// The most steps of a scenario that is its own test.
 const MAX_SHORT_STEPS: usize = 20;
 
-/// Writes the followed run of `tracked`, which is a scenario, as its test, if that is short.
+/// Writes the followed run, which is a scenario, as its test, if that is short.
 pub(super) fn write_if_short(
-    results: &Path,
-    tracked: &Tracked,
+    followed: &Followed,
     follow_up: &FollowUp,
 ) -> Result<Option<RegressionTest>, Failure> {
-    let stored = follow_up.stored_run(results).ok().and_then(|run| run.read_test().ok());
-    let Some(plan) = stored.map(|it| it.plan) else { return Ok(None) };
-    let whole = Scenario::of(&plan);
+    let Ok(plan) = &followed.plan else { return Ok(None) };
+    let whole = Scenario::of(plan);
     let program = whole.steps.parse::<Program>().ok();
     let Some(program) = program.filter(|it| (1..=MAX_SHORT_STEPS).contains(&it.steps.len())) else {
         return Ok(None);
     };
-    let mut test = to_scenario(&plan, &program);
-    test.title = tracked.headline();
-    test.about = format!("Regression test of finding {}: the scenario {}.", tracked.id, whole.name);
+    let mut test = to_scenario(plan, &program);
+    test.title.clone_from(&followed.title);
+    test.about = format!("Regression test of {}: the scenario {}.", followed.name, whole.name);
     (test.steps, test.expect) = (whole.steps, whole.expect);
     // The version of a build cannot be downloaded.
     test.options.cluster.system.iter_mut().for_each(|it| *it = plan.cluster.system.portable_name());
-    write_file(&results.join(FollowUp::test_file(&tracked.id)), &test.to_toml()?)?;
+    write_file(&followed.test_file(), &test.to_toml()?)?;
     let (steps, rate) = (program.steps.len() as u64, follow_up.own.trial.rate());
-    Ok(Some(RegressionTest { steps, rate, is_whole: true }))
+    Ok(Some(RegressionTest { steps, rate, is_whole: true, fails_on_baseline: false }))
 }
 
 /// The output of `shrink --format json`.
@@ -74,7 +69,8 @@ impl Shrunk {
             }
             Some(Tally { reproduced: hits, conclusive: runs, .. }) => {
                 let steps = self.steps_after.unwrap_or(0) + self.lane_steps.unwrap_or(0);
-                Ok(Some(RegressionTest { steps, rate: Rate { hits, runs }, is_whole: false }))
+                let rate = Rate { hits, runs };
+                Ok(Some(RegressionTest { steps, rate, is_whole: false, fails_on_baseline: false }))
             }
             None if self.ended_by_budget => Ok(None),
             None if !(self.undecided.starts.is_empty()
@@ -89,28 +85,28 @@ impl Shrunk {
 
 /// One invocation of `shrink`, which resumes the previous one.
 pub(super) struct Shrinking<'a> {
-    pub(super) results: &'a Path,
-    pub(super) id: &'a str,
+    pub(super) followed: &'a Followed,
     pub(super) system: &'a str,
     pub(super) jvm_options: &'a [String],
     pub(super) budget: Duration,
-    pub(super) jobs: usize,
+    pub(super) jobs: Option<usize>,
 }
 
 impl Shrinking<'_> {
     pub(super) fn dir(&self) -> PathBuf {
-        self.results.join(FollowUp::dir(self.id)).join("shrinking")
+        self.followed.dir.join("shrinking")
     }
 
     /// Returns the test that `shrink` has confirmed and written.
     pub(super) async fn run(
         &self,
         follow_up: &mut FollowUp,
+        violation: Result<Located, Failure>,
         interrupts: &Interrupts,
     ) -> Option<RegressionTest> {
         let (started, dir) = (Instant::now(), self.dir());
         let shrink = async {
-            let args = self.arguments(follow_up, &dir).map_err(|failure| failure.message)?;
+            let args = self.arguments(violation.map_err(|failure| failure.message)?, &dir);
             let output =
                 output_of(&args, hard_limit(self.budget + SHRINK_MARGIN), interrupts).await?;
             serde_json::from_str::<Shrunk>(&output).map_err(|error| error.to_string())?.test()
@@ -122,65 +118,22 @@ impl Shrinking<'_> {
         result.ok()?
     }
 
-    fn arguments(&self, follow_up: &FollowUp, dir: &Path) -> Result<Vec<String>, Failure> {
-        let run = follow_up.stored_run(self.results)?;
-        let mut args =
-            vec!["shrink".to_owned(), Path::new(".").join(run.path()).display().to_string()];
-        // This blocks, but no other task of the night is running.
-        let located = locate(self.results, self.id, Some(run))?;
-        let target = located
-            .and_then(|it| it.cause.filter(|it| Cause::from_id(it).is_some()).or(it.anomaly));
+    fn arguments(&self, Located { run, anomaly, cause }: Located, dir: &Path) -> Vec<String> {
+        let mut args = vec!["shrink".to_owned(), Path::new(".").join(run).display().to_string()];
+        let target = cause.filter(|it| Cause::from_id(it).is_some()).or(anomaly);
         args.extend(target.map(|it| format!("--anomaly={it}")));
         args.extend([
             format!("--system={}", self.system),
             format!("--budget={}s", self.budget.as_secs()),
-            format!("--jobs={}", self.jobs),
             format!("--results={}", dir.display()),
             format!("--scenario={}", dir.join("scenario.toml").display()),
-            format!(
-                "--regression-test={}",
-                self.results.join(FollowUp::test_file(self.id)).display()
-            ),
+            format!("--regression-test={}", self.followed.test_file().display()),
         ]);
+        args.extend(self.jobs.map(|it| format!("--jobs={it}")));
         args.extend(self.jvm_options.iter().map(|it| format!("--jvm-option={it}")));
         args.extend(SHRINK_FLAGS.map(str::to_owned));
-        Ok(args)
+        args
     }
-}
-
-/// Stores the explanation of each finding that the night has observed and that has none yet.
-///
-/// # Errors
-/// The register cannot be written.
-pub async fn explain_findings(
-    results: &Path,
-    mut frame: Frame,
-    interrupts: &Interrupts,
-) -> Result<Frame, Failure> {
-    let (deadline, register) = (Instant::now() + EXPLAIN_TIME, frame.register.clone());
-    for tracked in register.findings().into_iter().filter(|_| frame.shard.is_none()) {
-        let has_history = tracked.stored_run(results).is_ok_and(|run| run.history().exists());
-        let is_due = tracked.has_anomaly()
-            && tracked.explanation().is_none()
-            && tracked.state_in(&frame.night).is_some();
-        let left = deadline.saturating_duration_since(Instant::now());
-        if !is_due || !has_history || left.is_zero() || interrupts.is_stopped() {
-            continue;
-        }
-        let args =
-            ["explain".to_owned(), tracked.id.clone(), format!("--results={}", results.display())];
-        match output_of(&args, left, interrupts).await {
-            Ok(text) => {
-                frame.register = Register::update(results, |register| {
-                    let own = register.findings_mut().filter(|it| it.id == tracked.id);
-                    own.for_each(|it| it.set_explanation(text.clone()));
-                    Ok(register.clone())
-                })?;
-            }
-            Err(reason) => warn!("cannot explain finding {}: {reason}", tracked.id),
-        }
-    }
-    Ok(frame)
 }
 
 #[cfg(test)]

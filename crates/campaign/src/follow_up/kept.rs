@@ -18,14 +18,16 @@ use rig::run::build::Build;
 use rig::run::store::write_json;
 use serde::{Deserialize, Serialize};
 
+use super::systems::is_same_system;
 use crate::directories::subdirectories;
 use crate::findings::Tried;
 use crate::migrate::KEPT_BUILDS;
 use crate::stored_file;
 
+const DIR: &str = "nightly/builds";
 const INDEX_FILE: &str = "builds.json";
 /// The name of the executable or the distribution in a build's directory.
-const ENTRY: &str = "build";
+pub(super) const ENTRY: &str = "build";
 /// The builds of one system that stay even if no finding needs them, as far as the quota allows.
 const MAX_UNNEEDED: usize = 30;
 
@@ -47,17 +49,17 @@ impl Kept {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct KeptBuilds {
+pub(crate) struct KeptBuilds {
     builds: Vec<Kept>,
     #[serde(skip)]
     dir: PathBuf,
 }
 
 /// A build that a suite tests now.
-pub(super) struct Current<'a> {
-    pub(super) system: &'a str,
-    pub(super) cluster: &'a ClusterPlan,
-    pub(super) build: &'a Build,
+pub(crate) struct Current<'a> {
+    pub(crate) system: &'a str,
+    pub(crate) cluster: &'a ClusterPlan,
+    pub(crate) build: &'a Build,
 }
 
 impl Current<'_> {
@@ -67,15 +69,26 @@ impl Current<'_> {
 }
 
 impl KeptBuilds {
+    pub(super) fn read(results: &Path) -> Result<Self, Failure> {
+        let dir = results.join(DIR);
+        let stored = stored_file::read_or_default(KEPT_BUILDS, &dir.join(INDEX_FILE))?;
+        Ok(Self { dir, ..stored })
+    }
+
+    /// Returns the name under which a suite has kept builds of `system`.
+    pub(super) fn name_of(&self, system: &str) -> Option<&str> {
+        self.builds.iter().map(|it| it.system.as_str()).find(|it| is_same_system(it, system))
+    }
+
     /// Keeps `current`, and then removes builds until the rest fit into `quota_bytes`. Those that are
     /// `needed` go last. Blocks the thread.
-    pub(super) fn update(
+    pub(crate) fn update(
         results: &Path,
         current: &[Current<'_>],
         needed: &[&Build],
         quota_bytes: u64,
     ) -> Result<Self, Failure> {
-        let dir = results.join("nightly/builds");
+        let dir = results.join(DIR);
         let context = || format!("cannot keep the builds in {}", dir.display());
         let lock = || -> anyhow::Result<Flock<File>> {
             fs::create_dir_all(&dir)?;
@@ -131,7 +144,7 @@ impl KeptBuilds {
     }
 
     /// Returns the disk space of the listed builds.
-    pub(super) fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         let mut sizes = BTreeMap::new();
         let mut paths: Vec<_> = self.builds.iter().filter_map(|it| self.dir_of(it)).collect();
         while let Some(path) = paths.pop() {
@@ -147,7 +160,7 @@ impl KeptBuilds {
     }
 
     /// Returns the value of `--system` that selects the copy of `build`.
-    pub(super) fn system_of(&self, build: &Build) -> Option<String> {
+    pub(crate) fn system_of(&self, build: &Build) -> Option<String> {
         let kept = self.builds.iter().find(|it| it.build.is_same(build))?;
         let location = match self.dir_of(kept) {
             Some(dir) => dir.join(ENTRY).display().to_string(),
@@ -157,14 +170,14 @@ impl KeptBuilds {
     }
 
     /// Returns the builds of `system` that were kept before `build`, oldest first.
-    pub(super) fn before(&self, system: &str, build: &Build) -> Vec<Tried> {
+    pub(crate) fn before(&self, system: &str, build: &Build) -> Vec<Tried> {
         let own = self.builds.iter().filter(|it| it.system == system);
         let earlier = own.take_while(|it| !it.build.is_same(build));
         earlier.map(|it| Tried::new(it.system.clone(), it.build.clone())).collect()
     }
 
     /// Returns those of `current` that could have been kept, but did not fit.
-    pub(super) fn omitted<'a>(&self, current: &'a [Current<'a>]) -> impl Iterator<Item = &'a str> {
+    pub(crate) fn omitted<'a>(&self, current: &'a [Current<'a>]) -> impl Iterator<Item = &'a str> {
         current
             .iter()
             .filter(|it| it.can_be_kept() && self.system_of(it.build).is_none())
@@ -189,7 +202,7 @@ fn next_to_remove(builds: &[Kept], needed: &[&Build], is_over_quota: bool) -> Op
 }
 
 /// Copies the files of `build` to `dir`, and links those that the build in `previous` has too.
-fn copy(build: &Build, dir: &Path, previous: Option<&Path>) -> io::Result<()> {
+pub(super) fn copy(build: &Build, dir: &Path, previous: Option<&Path>) -> io::Result<()> {
     // Joining an empty path would add a slash.
     let path_in = |dir: &Path, name: &Path| {
         dir.join(ENTRY).components().chain(name.components()).collect::<PathBuf>()
