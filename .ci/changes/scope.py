@@ -20,7 +20,7 @@ class NoSuchBase(Exception):
 
 def git(root: Path, *arguments: str) -> str:
     """Returns the command's output, which is empty if the revision does not exist."""
-    result = subprocess.run(["git", *arguments], cwd=root, capture_output=True, text=True)
+    result = subprocess.run(["git", *arguments], cwd=root, capture_output=True, text=True, check=False)
     return result.stdout.strip() if result.returncode == 0 else ""
 
 

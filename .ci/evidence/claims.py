@@ -7,9 +7,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from variations import VARIATIONS
+
 import results
 from results import Output, Result
-from variations import VARIATIONS
 
 ROOT = Path(__file__).resolve().parents[2]
 # A random sample of the seeded bugs. It is fixed, so that rates are comparable between releases.

@@ -12,6 +12,7 @@ from pathlib import Path
 import selection
 from claims import ROOT, Claim
 from records import Record
+
 from results import NoResult, Output, Result
 
 WORK = ROOT / "target" / "evidence"
@@ -26,7 +27,7 @@ def git(*arguments: str) -> str:
 def has_same_code(commit: str) -> bool:
     """Returns true if the working tree differs from `commit` only in its documentation."""
     diff = ["git", "diff", "--quiet", commit, "--", ".", ":!docs/data", ":!*.md"]
-    return subprocess.run(diff, cwd=ROOT, stderr=subprocess.DEVNULL).returncode == 0
+    return subprocess.run(diff, cwd=ROOT, stderr=subprocess.DEVNULL, check=False).returncode == 0
 
 
 def hardware() -> str:
@@ -90,7 +91,7 @@ class Runner:
         program, directory = self.program(claim.needs_seeded_bugs), directory_of(claim)
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(parents=True)
-        if claim.setup and subprocess.run(claim.setup, shell=True, cwd=ROOT).returncode:
+        if claim.setup and subprocess.run(claim.setup, shell=True, cwd=ROOT, check=False).returncode:
             raise NoResult(f"`{claim.setup}` failed")
         flags = ["--format", "json", "--results", str(directory)]
         command = [str(program), *shlex.split(claim.arguments), *flags]

@@ -13,11 +13,12 @@ from unittest import mock
 
 import pages
 import records
-import results
 import runner
 import selection
 import variations
 from claims import ROOT, Claim, all_claims
+
+import results
 
 CLAIMS = all_claims()
 

@@ -14,7 +14,7 @@ permissions:
 
 env:
   # Each release of Rust adds lints, which would fail unchanged code.
-  RUST_IMAGE: rust:1.95-bookworm
+  RUST_IMAGE: rust:1.100-bookworm
 
 concurrency:
   group: ci-${{ github.event_name }}-${{ github.ref }}
@@ -34,11 +34,7 @@ jobs:
           persist-credentials: false
           # .ci/run compares with the base of the change.
           fetch-depth: 0
-      # Debian's Go is too old for the example driver and broker.
-      - uses: actions/setup-go@v5
-        with:
-          go-version-file: drivers/franz-go/go.mod
-          cache: false
+      - run: docker build --tag highwater-ci - <.ci/Dockerfile
       # Dependencies, including OpenSSL and librdkafka, are reused until the lock file changes.
       - uses: actions/cache@v4
         with:
@@ -58,13 +54,10 @@ jobs:
         run: >-
           docker run --rm --privileged --init --cgroupns host --env HIGHWATER_TEST_SHARD --env HIGHWATER_BASE
           --volume /dev:/dev --volume /var/lib/docker --volume "$PWD:/checkout:ro"
-          --volume "$(go env GOROOT):/usr/local/go:ro"
           --volume "$RUNNER_TEMP/build/registry:/usr/local/cargo/registry"
           --volume "$RUNNER_TEMP/build/target:/highwater/target"
-          "$RUST_IMAGE" sh -ec '
-          ln -s /usr/local/go/bin/go /usr/local/bin/go;
+          highwater-ci sh -ec '
           cp -R /checkout/. /highwater;
-          rustup component add clippy rustfmt;
           /highwater/.ci/run ${{ matrix.steps }}'
       # The container wrote as root. Test binaries are rebuilt anyway, and would fill the cache.
       - name: Prepare the cache
@@ -72,7 +65,7 @@ jobs:
           sudo chown -R "$(id -u):$(id -g)" "$RUNNER_TEMP/build"
           cd "$RUNNER_TEMP/build/target"
           rm -rf drivers evidence tmp
-          find . -path '*/deps/*' -type f ! -name '*.*' -delete
+          rm -rf ./*/build/highwater ./*/build/highwater-*
 
   # The `detects_*` tests check that a seeded bug fails its unit test. They need their own build.
   seeded-bugs:

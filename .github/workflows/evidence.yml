@@ -20,11 +20,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      # drivers/check, which sets up the example applications, needs a newer Go than Debian's.
-      - uses: actions/setup-go@v5
-        with:
-          go-version-file: drivers/franz-go/go.mod
-          cache: false
+      - run: docker build --tag highwater-ci - <.ci/Dockerfile
       - name: Measure this shard's claims
         env:
           SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
@@ -32,9 +28,7 @@ jobs:
         run: >-
           docker run --rm --privileged --init --cgroupns host --env SHARD
           --volume /dev:/dev --volume "$PWD:/highwater" --workdir /highwater
-          --volume "$(go env GOROOT):/usr/local/go:ro"
-          rust:1.95-bookworm sh -ec '
-          ln -s /usr/local/go/bin/go /usr/local/bin/go;
+          highwater-ci sh -ec '
           git config --global --add safe.directory /highwater;
           .ci/run packages;
           python3 -B .ci/evidence --again --shard "$SHARD"'
@@ -52,6 +46,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v5
       - uses: actions/download-artifact@v4
         with:
           pattern: records-*

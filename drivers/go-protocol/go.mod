@@ -1,3 +1,3 @@
 module highwater/drivers/protocol
 
-go 1.26.0
+go 1.27

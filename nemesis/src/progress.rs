@@ -73,7 +73,7 @@ fn format_links(links: &[Link]) -> String {
             Some(format!("{from}->{to}"))
         }
     });
-    format_names(names) + &listener.map(|name| format!(" on {name}")).unwrap_or_default()
+    format_names(names) + &listener.map_or_default(|name| format!(" on {name}"))
 }
 
 fn format_names(names: impl IntoIterator<Item: ToString>) -> String {

@@ -437,7 +437,7 @@ impl NemesisRunner {
         });
         let affected = FaultValue {
             effects: Some(kind.spec().effects.to_vec()),
-            targets: fault.as_ref().map(|fault| fault.targets()).unwrap_or_default(),
+            targets: fault.as_ref().map_or_default(|fault| fault.targets()),
             ..FaultValue::default()
         };
         let FaultValue { effects, targets, .. } = affected.clone();
@@ -522,7 +522,7 @@ impl NemesisRunner {
     /// Describes the nodes as `view` shows them, assuming that all are running.
     pub(crate) fn describe(&self, view: View) -> Situation {
         let mut situation = Situation::new(self.cluster.nodes(), view);
-        let roles = self.hooks.as_ref().map(|hooks| hooks.roles()).unwrap_or_default();
+        let roles = self.hooks.as_ref().map_or_default(|hooks| hooks.roles());
         situation.alive.extend(roles.keys());
         situation.nodes.extend(roles);
         situation

@@ -79,14 +79,14 @@ pub fn script_text(script: &[Step]) -> String {
     for step in script {
         let words = match &step.action {
             Action::Inject(Injection { fault, shape, target, .. }) => {
-                let shape = shape.map(|shape| format!(" {shape}")).unwrap_or_default();
-                let target = target.as_ref().map(|it| format!(" {it}")).unwrap_or_default();
+                let shape = shape.map_or_default(|shape| format!(" {shape}"));
+                let target = target.as_ref().map_or_default(|it| format!(" {it}"));
                 format!("{fault}{shape}{target}")
             }
             Action::Heal(id) => format!("heal f{id}"),
             action => action.to_string(),
         };
-        let label = step.id.map(|id| format!(" as f{id}")).unwrap_or_default();
+        let label = step.id.map_or_default(|id| format!(" as f{id}"));
         let _ = writeln!(text, "{}ms {words}{label}", millis(step.time().unwrap_or_default()));
     }
     text

@@ -246,7 +246,7 @@ fn after(skip: u64) -> String {
 
 /// Formats an optional clause.
 fn clause(keyword: &str, value: Option<impl Display>) -> String {
-    value.map(|value| format!("{keyword} {value}")).unwrap_or_default()
+    value.map_or_default(|value| format!("{keyword} {value}"))
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ pub(crate) fn given_flags(words: impl IntoIterator<Item = std::ffi::OsString>) -
     command.build();
     let Ok(matches) = command.clone().try_get_matches_from(words) else { return Vec::new() };
     let Some((name, matches)) = matches.subcommand() else { return Vec::new() };
-    command.find_subcommand(name).map(|command| flags_of(command, matches)).unwrap_or_default()
+    command.find_subcommand(name).map_or_default(|command| flags_of(command, matches))
 }
 
 /// Checks a list that is matched against given flags. These have their current names, so an alias

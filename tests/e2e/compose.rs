@@ -137,7 +137,7 @@ impl Drop for Project {
         let name = &self.name;
         let listed =
             run(format!("ps --all --quiet --filter label=com.docker.compose.project={name}"));
-        let ids = listed.map(|it| it.stdout).unwrap_or_default();
+        let ids = listed.map_or_default(|it| it.stdout);
         let _ = run(format!("rm --force {}", String::from_utf8_lossy(&ids)));
         let _ = run(format!("network rm {name}_default"));
     }

@@ -437,7 +437,7 @@ fn documented_broker_configs_match_code() {
     let head = table.lines().skip_while(|line| !line.starts_with("| setting | default | what"));
     let rows: Vec<&str> = head.skip(2).take_while(|line| line.starts_with('|')).collect();
     let row = |(setting, default): (Described, Option<String>)| {
-        let default = default.map(|default| format!("`{default}`")).unwrap_or_default();
+        let default = default.map_or_default(|default| format!("`{default}`"));
         format!("| `{}` | {default} | {} |", setting.name, setting.about)
     };
     let wanted: Vec<String> = described().map(row).collect();

@@ -131,7 +131,7 @@ fn example(order: &PartitionOrder<'_>, record: &Acknowledged<'_>) -> Example {
         "{}: {}{} was acknowledged (index {}) and {}{}.{}",
         order.name(),
         record.sent.value,
-        record.offset.map(|offset| format!(" at offset {offset}")).unwrap_or_default(),
+        record.offset.map_or_default(|offset| format!(" at offset {offset}")),
         send.completed,
         read.map_or("never read".to_owned(), |index| format!("read (index {index})")),
         proof.unwrap_or_default(),

@@ -190,7 +190,7 @@ fn add_broker_findings(
         (Reverse(worst[cause]), is_symptom, cause.clone(), Reverse((*severity, !is_internal, size)))
     });
     found.extend(risks.into_iter().map(|risk| risk.diagnosis));
-    let mut periods = health.map(Health::finish).unwrap_or_default();
+    let mut periods = health.map_or_default(Health::finish);
     periods.sort_by_key(|it| {
         let is_internal = it.partition.as_ref().is_some_and(|name| name.starts_with("__"));
         (it.condition, is_internal, Reverse(it.seen_ns()))

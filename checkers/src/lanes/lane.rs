@@ -240,7 +240,7 @@ impl<'a> Lane<'a> {
         } else if self.judgment.occurrences.iter().all(|it| it.key != key) {
             let (name, index) = (self.judgment.name, now.index);
             let earlier = earlier.filter(|it| *it < index);
-            let since = earlier.map(|index| format!("; see index {index}")).unwrap_or_default();
+            let since = earlier.map_or_default(|index| format!("; see index {index}"));
             let failure = LaneFailure {
                 signature: LaneSignature { rule, context: self.context(broken, now) },
                 cause: None,

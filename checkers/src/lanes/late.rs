@@ -60,7 +60,7 @@ impl LateRequests {
         }
         if Certainty::of(write) != Certainty::Rejected {
             let (txn, is_in_flight) = (write.request.txn(), write.outcome == Outcome::NoResponse);
-            let open = txn.map(|txn| transactions.open_after(txn)).unwrap_or_default();
+            let open = txn.map_or_default(|txn| transactions.open_after(txn));
             let (broker, sent_ns) = (write.broker, write.sent_ns);
             self.accepted.push(Late { api, txn, partition, open, is_in_flight, broker, sent_ns });
         }

@@ -79,7 +79,7 @@ pub(super) fn check(read: &LogRead, has_removals: bool, deleted_ms: Option<i64>,
             describe(found),
             describe(expected.map(|it| (it.offset, it.time_ms)))
         );
-        let subject = expected.map(|it| Subject::record(it.id, it.offset)).unwrap_or_default();
+        let subject = expected.map_or_default(|it| Subject::record(it.id, it.offset));
         let matches_deleted =
             matches!(lookup, Lookup::Time { time_ms, .. } if deleted_ms >= Some(time_ms));
         now.report_on(subject.with(Detail::DeletedMatch, matches_deleted), rule, None, text);

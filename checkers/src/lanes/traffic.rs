@@ -98,7 +98,7 @@ impl<'a> TrafficEvidence<'a> {
             (often.into_iter().find(is_failing)?.0, "")
         };
         let last = self.kinds.get(kind).and_then(|it| it.last).filter(|it| !it.outcome.is_ok());
-        let last = last.map(|it| format!("; the last one got {}", it.outcome)).unwrap_or_default();
+        let last = last.map_or_default(|it| format!("; the last one got {}", it.outcome));
         Some(format!("no {kind} succeeded{when}{last}"))
     }
 }

@@ -120,7 +120,7 @@ impl Partition {
         let is_new = self.term.as_ref().is_none_or(|term| term.epoch < epoch);
         if probe.leads && (is_new || !self.has_assignments) {
             let isr = probe.state.isr.iter().copied().collect();
-            let fenced = self.term.as_ref().map(|term| &term.fenced - &isr).unwrap_or_default();
+            let fenced = self.term.as_ref().map_or_default(|term| &term.fenced - &isr);
             self.advance(Term { epoch, leader: id, isr, fenced, ..Term::default() }, context);
         }
         self.check_replica(id, context);

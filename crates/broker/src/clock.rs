@@ -97,7 +97,7 @@ mod tests {
     /// Returns true if a one-hour wait has elapsed after only tokio's clock advances by a day.
     async fn wait_expires() -> bool {
         let started = now();
-        tokio::time::advance(Duration::from_secs(24 * 3_600)).await;
+        tokio::time::advance(Duration::from_hours(24)).await;
         now().since(started) >= 3_600_000
     }
 

@@ -4,7 +4,7 @@ use thiserror::Error;
 
 /// An error from importing a file.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("{file}{}: {reason}", line.map(|line| format!(", line {line}")).unwrap_or_default())]
+#[error("{file}{}: {reason}", line.map_or_default(|line| format!(", line {line}")))]
 pub struct ImportError {
     pub file: String,
     /// The 1-based line number, if the error concerns one line.

@@ -11,7 +11,7 @@ use crate::container::cells::{Object, find_object};
 pub fn json_ids(text: &str, path: &str) -> Vec<String> {
     let (mut ids, mut rest) = (Vec::new(), text);
     while let Some(Ok((object, after))) = find_object(rest).map(Object::parse) {
-        ids.extend(object.get(path).map(scalars).unwrap_or_default());
+        ids.extend(object.get(path).map_or_default(scalars));
         for (dot, _) in path.match_indices('.') {
             if let Some(json) = object.get(&path[..dot]) {
                 let string: Option<String> = serde_json::from_str(json).ok();

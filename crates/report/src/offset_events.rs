@@ -161,7 +161,7 @@ fn describe_result(name: &str, value: FaultValue) -> String {
     let list = targets.listed().map(|names| names.join(", "));
     let moved = targets.key.zip(targets.to).map(|(key, to)| format!("{key} to {}", to.join(", ")));
     let target = list.or(targets.messages).or(moved);
-    let outcome = outcome.map(|outcome| format!(": {outcome}")).unwrap_or_default();
+    let outcome = outcome.map_or_default(|outcome| format!(": {outcome}"));
     of.unwrap_or_else(|| name_with_target(name, target.as_deref())) + &outcome
 }
 

@@ -59,7 +59,7 @@ fn row(cause: &str, used: &[&UsedPermission]) -> String {
         text = format!("{text} and {more} more");
     }
     let from_ns = used.iter().map(|it| it.from_ns).min().filter(|ns| (1..u64::MAX).contains(ns));
-    let from = from_ns.map(|ns| format!(" from {:.1} s", ns as f64 / 1e9)).unwrap_or_default();
+    let from = from_ns.map_or_default(|ns| format!(" from {:.1} s", ns as f64 / 1e9));
     format!("{cause} on {text}{from}: {}", waived.join(", "))
 }
 

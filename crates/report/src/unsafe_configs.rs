@@ -30,7 +30,7 @@ fn permitting(cause: Option<&str>) -> &'static [Weakness] {
     let Some(cause) = cause else {
         return &[Weakness::LeaderAcks, Weakness::UncleanElections, Weakness::SingleCopy];
     };
-    Cause::from_id(cause).map(|it| it.spec().permitted_by).unwrap_or_default()
+    Cause::from_id(cause).map_or_default(|it| it.spec().permitted_by)
 }
 
 /// Diagnoses a history, and cites the responsible configs if it belongs to a stored run.

@@ -6,9 +6,11 @@
 use std::collections::HashMap;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use apache_avro::schema::{Name, RecordSchema, ResolvedSchema, SchemaKind};
+use apache_avro::reader::datum::GenericDatumReader;
+use apache_avro::schema::{Name, RecordSchema, ResolvedSchema, SchemaKind, UuidSchema};
 use apache_avro::types::Value;
-use apache_avro::{Schema, Uuid, from_avro_datum_schemata, to_avro_datum_schemata};
+use apache_avro::writer::datum::GenericDatumWriter;
+use apache_avro::{Schema, Uuid};
 use serde_json::{Map, Value as Json, json};
 
 use crate::avro_scalars::{Binary, LOGICAL};
@@ -39,7 +41,7 @@ struct Parsed {
 
 impl Parsed {
     fn new(scope: &Json) -> Result<Self> {
-        let scope = Schema::parse(scope)?;
+        let scope = Schema::parse(scope.clone())?;
         let Schema::Record(record) = &scope else { bail!("the scope is not a record") };
         let root = record.fields.last().context("the scope is empty")?.schema.clone();
         Ok(Self { root, scope })
@@ -73,12 +75,15 @@ impl Avro {
         let resolved = ResolvedSchema::try_from(&self.logical.scope)?;
         let context = Context { names: resolved.get_names(), is_default: false };
         let value = convert(json, &self.logical.root, context)?;
-        Ok(to_avro_datum_schemata(&self.underlying.root, vec![&self.underlying.scope], value)?)
+        let Parsed { root, scope } = &self.underlying;
+        let writer = GenericDatumWriter::builder(root).schemata(vec![scope])?.build()?;
+        Ok(writer.write_value_to_vec(value)?)
     }
 
     pub(crate) fn decode(&self, mut bytes: &[u8]) -> Result<Json> {
         let Parsed { root, scope } = &self.underlying;
-        let value = from_avro_datum_schemata(root, vec![scope], &mut bytes, None)?;
+        let reader = GenericDatumReader::builder(root).writer_schemata(vec![scope])?.build()?;
+        let value = reader.read_value(&mut bytes)?;
         ensure!(bytes.is_empty(), "{} bytes follow the value", bytes.len());
         let resolved = ResolvedSchema::try_from(&self.logical.scope)?;
         to_json(value, &self.logical.root, resolved.get_names())
@@ -189,8 +194,8 @@ fn convert(json: &Json, schema: &Schema, context: Context<'_>) -> Result<Value> 
         (Schema::Enum(known), Json::String(symbol)) if !known.symbols.contains(symbol) => {
             bail!("expected one of {}, got {json}", known.symbols.join(", "))
         }
-        (Schema::Uuid, Json::String(text)) if context.is_default => Ok(text.as_str().into()),
-        (Schema::Uuid, _) => {
+        (Schema::Uuid(_), Json::String(text)) if context.is_default => Ok(text.as_str().into()),
+        (Schema::Uuid(_), _) => {
             let uuid = json.as_str().and_then(|text| Uuid::parse_str(text).ok());
             Ok(uuid.with_context(|| format!("expected a UUID, got {json}"))?.to_string().into())
         }
@@ -208,7 +213,7 @@ fn convert(json: &Json, schema: &Schema, context: Context<'_>) -> Result<Value> 
 }
 
 fn convert_scalar(json: &Json, schema: &Schema) -> Option<Value> {
-    let value = Value::from(json.clone());
+    let value = Value::try_from(json.clone()).ok()?;
     // The library would truncate these.
     let overflows = (json.is_u64() && !json.is_i64())
         || matches!((&value, schema), (Value::Long(_), Schema::Int));
@@ -251,8 +256,8 @@ fn convert_union(json: &Json, variants: &[Schema], context: Context<'_>) -> Resu
         let kind = || format!("{:?}", SchemaKind::from(schema)).to_lowercase();
         let name = schema.name().map_or_else(kind, ToString::to_string);
         let underlying = match schema {
-            Schema::Decimal(_) | Schema::BigDecimal => "bytes",
-            Schema::Uuid => "string",
+            Schema::Decimal(_) | Schema::BigDecimal | Schema::Uuid(UuidSchema::Bytes) => "bytes",
+            Schema::Uuid(_) => "string",
             _ => &name,
         };
         let wrapper = json.as_object().filter(|it| it.len() == 1);

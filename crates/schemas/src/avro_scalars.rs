@@ -3,9 +3,12 @@
 //! The library renders them as arrays of numbers, each of which would count as an id, and encodes
 //! some wrongly. It therefore sees only the underlying types.
 
+use apache_avro::reader::datum::GenericDatumReader;
+use apache_avro::schema::UuidSchema;
 use apache_avro::schema::{DecimalSchema, FixedSchema};
 use apache_avro::types::Value;
-use apache_avro::{BigDecimal, Schema, Uuid, from_avro_datum, to_avro_datum};
+use apache_avro::writer::datum::GenericDatumWriter;
+use apache_avro::{BigDecimal, Schema, Uuid};
 use serde_json::{Value as Json, json};
 
 use crate::decimal;
@@ -38,10 +41,11 @@ impl Binary {
             Schema::Fixed(fixed) => {
                 return Some(Self { meaning: meaning_of(fixed), size: Some(fixed.size) });
             }
-            Schema::Bytes => Meaning::Raw,
+            // The specification defines UUIDs only for `string` and `fixed`.
+            Schema::Bytes | Schema::Uuid(UuidSchema::Bytes) => Meaning::Raw,
             Schema::BigDecimal => Meaning::BigDecimal,
             Schema::Decimal(DecimalSchema { precision, scale, .. }) => Meaning::Decimal {
-                precision: (*precision).try_into().ok()?,
+                precision: precision.get().try_into().ok()?,
                 scale: (*scale).try_into().ok()?,
             },
             _ => return None,
@@ -88,9 +92,8 @@ impl Binary {
             }
             Meaning::BigDecimal => {
                 let number = decimal::parse(&text?)?;
-                let scale = to_avro_datum(&Schema::Long, number.fractional_digit_count()).ok()?;
-                [to_avro_datum(&Schema::Bytes, Value::Bytes(unscaled(&number))).ok()?, scale]
-                    .concat()
+                let scale = encode(&Schema::Long, number.fractional_digit_count()).ok()?;
+                [encode(&Schema::Bytes, Value::Bytes(unscaled(&number))).ok()?, scale].concat()
             }
             Meaning::Uuid => Uuid::parse_str(&text?).ok()?.as_bytes().to_vec(),
             Meaning::Duration => {
@@ -122,6 +125,10 @@ impl Binary {
 }
 
 /// Returns the logical type of `fixed`. The specification requires ignoring an invalid one.
+fn encode(schema: &Schema, value: impl Into<Value>) -> apache_avro::AvroResult<Vec<u8>> {
+    GenericDatumWriter::builder(schema).build()?.write_value_to_vec(value)
+}
+
 fn meaning_of(fixed: &FixedSchema) -> Meaning {
     let Some(logical) = fixed.attributes.get(LOGICAL) else { return Meaning::Raw };
     match (logical["name"].as_str(), fixed.size, logical["precision"].as_u64()) {
@@ -146,7 +153,8 @@ fn sign_extended(bytes: Vec<u8>, size: usize) -> Vec<u8> {
 }
 
 fn format_big_decimal(mut bytes: &[u8]) -> Option<String> {
-    let mut read = |schema| from_avro_datum(&schema, &mut bytes, None).ok();
+    let mut read =
+        |schema| GenericDatumReader::builder(&schema).build().ok()?.read_value(&mut bytes).ok();
     match (read(Schema::Bytes)?, read(Schema::Int)?) {
         (Value::Bytes(unscaled), Value::Int(scale)) => {
             Some(decimal::format(&unscaled, scale.into()))

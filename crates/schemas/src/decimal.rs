@@ -13,7 +13,9 @@ pub(crate) fn parse(text: &str) -> Option<BigDecimal> {
 /// Formats a big-endian two's-complement integer that has `scale` fractional digits. Omits trailing
 /// zeros, so that an id reads the same at any scale.
 pub(crate) fn format(unscaled: &[u8], scale: i64) -> String {
-    let number = BigDecimal::new(Decimal::from(unscaled).into(), scale).normalized();
+    // The library rejects only an integer without bytes, which is zero.
+    let unscaled = Decimal::new(unscaled).map_or_default(Into::into);
+    let number = BigDecimal::new(unscaled, scale).normalized();
     if scale.unsigned_abs() <= MAX_SCALE {
         number.to_plain_string()
     } else {

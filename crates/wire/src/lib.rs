@@ -34,7 +34,6 @@ pub mod records;
 pub mod requests;
 mod router;
 pub mod security;
-mod share_fetch;
 mod timeout;
 mod trailing;
 mod transport;
@@ -49,7 +48,6 @@ pub use error::{OpenError, OpenStage};
 pub use error::{WireError, check_code, error_name};
 pub use pool::{Lease, Pool};
 pub use router::{Router, broker_addresses};
-pub use share_fetch::ShareFetchV2;
 pub use timeout::Timeout;
 pub use trailing::{
     TrailingBytes, noted as noted_trailing_bytes, tolerate as tolerate_trailing_bytes,

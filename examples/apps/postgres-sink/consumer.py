@@ -12,6 +12,8 @@ from confluent_kafka import Consumer, KafkaException, Message
 
 BATCH_SECONDS = 2
 
+log = logging.getLogger(__name__)
+
 
 def with_auto_commit(consumer: Consumer, db: psycopg.Connection) -> None:
     """Loses the queued orders in a crash, because their offsets are already committed."""
@@ -36,14 +38,14 @@ def with_commit_after_insert(consumer: Consumer, db: psycopg.Connection) -> None
             try:
                 consumer.commit(asynchronous=False)
             except KafkaException as error:
-                logging.warning("commit failed: %s", error)
+                log.warning("commit failed: %s", error)
 
 
 def insert(db: psycopg.Connection, batch: list[Message]) -> None:
     orders = []
     for message in batch:
         if message.error():
-            logging.warning("poll failed: %s", message.error())
+            log.warning("poll failed: %s", message.error())
         elif value := message.value():
             orders.append(json.loads(value))
     with db.transaction(), db.cursor() as cursor:

@@ -158,7 +158,7 @@ impl Restart {
             roll.keep_going.store(false, Ordering::Relaxed);
         }
         self.completion().await;
-        self.roll.take().map(|mut roll| std::mem::take(&mut roll.results)).unwrap_or_default()
+        self.roll.take().map_or_default(|mut roll| std::mem::take(&mut roll.results))
     }
 }
 

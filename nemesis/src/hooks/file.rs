@@ -30,7 +30,7 @@ const SUPPORTED: &[(&str, &[&str])] = &[
 ];
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
-const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+const MAX_TIMEOUT: Duration = Duration::from_hours(24);
 
 /// Returns the names of the numeric placeholders that the hooks of `fault` can use.
 pub(super) fn parameters(fault: FaultKind) -> &'static [&'static str] {

@@ -49,7 +49,7 @@ impl Step {
     /// Formats the step without its start. The history has this text.
     pub fn command(&self) -> String {
         let (then, attempt) = (word(self.follows, "then ", ""), word(self.may_fail, "try ", ""));
-        let id = self.id.map(|id| format!(" as {id}")).unwrap_or_default();
+        let id = self.id.map_or_default(|id| format!(" as {id}"));
         format!("{then}{attempt}{}{id}", self.action)
     }
 }

@@ -105,8 +105,7 @@ fn compare_stored(args: &BenchArgs, old: &Path, new: &Path) -> Result<Exit, Fail
 fn render(comparison: &Comparison, args: &AgainstArgs) -> String {
     let regressions = args
         .fail_if_worse
-        .map(|percent| regressions(comparison.regressions(percent), percent))
-        .unwrap_or_default();
+        .map_or_default(|percent| regressions(comparison.regressions(percent), percent));
     format!("{}{regressions}", changes(comparison))
 }
 

@@ -84,7 +84,7 @@ pub(super) fn overview_of(
 fn frame(input: &Input, overview: Option<&Overview>) -> (String, String) {
     let Input { history, verdict, .. } = input;
     let warnings = Some(warnings(verdict)).filter(|it| !it.is_empty());
-    let warnings = warnings.map(|it| format!("\n{it}")).unwrap_or_default();
+    let warnings = warnings.map_or_default(|it| format!("\n{it}"));
     let head = format!("{}\n{}", headline(verdict), notice_lines(&notices_of(input)));
     match overview.map(|it| (it, overview_report(it))) {
         Some((overview, summary)) if history.operations.is_empty() => {
@@ -106,7 +106,7 @@ fn without_subject(input: &Input, overview: Option<&Overview>) -> String {
         let hint = |name: &String| {
             format!("\nTo see a timeline, add a partition ({}).\n", sanitized(name))
         };
-        named.chain(logged).next().map(hint).unwrap_or_default()
+        named.chain(logged).next().map_or_default(hint)
     } else if input.run_dir.is_some() && history.operations.is_empty() {
         "The workload never started; see driver.log in the run directory.\n".to_owned()
     } else if verdict.valid == Validity::Unknown {

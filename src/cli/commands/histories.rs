@@ -29,7 +29,7 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {
         let allow = args.allow.allow.as_deref().unwrap_or_default();
         // The history alone decides everything else, so a damaged verdict is no obstacle.
         let stored = input.run_dir.as_ref().and_then(|run| run.read_verdict().ok().flatten());
-        let custom = stored.as_ref().map(StoredChecker::all).unwrap_or_default();
+        let custom = stored.as_ref().map_or_default(StoredChecker::all);
         let custom: Vec<&dyn CustomChecker> = custom.iter().map(|it| it as _).collect();
         let verdict = judge(&history, &Options { custom: &custom, allow, ..Options::default() });
         let is_quiet = args.quiet && args.format == Format::Human;

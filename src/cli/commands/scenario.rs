@@ -145,7 +145,7 @@ fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
     }
     let download = || needed.iter().try_for_each(|plan| prepare(&plan.cluster).map(drop));
     // A process enters the sandbox of one backend, so several need child processes.
-    let backend = plans.first().map(|plan| plan.cluster.backend).unwrap_or_default();
+    let backend = plans.first().map_or_default(|plan| plan.cluster.backend);
     let in_children = args.jobs > 1 || plans.iter().any(|plan| plan.cluster.backend != backend);
     let play = || play_all(args, &plans, results, in_children);
     if in_children {

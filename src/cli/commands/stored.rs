@@ -193,9 +193,9 @@ fn show_campaign(campaign: &CampaignDir, args: &ShowArgs) -> Result<Exit, Failur
 fn show_run(run: &RunDir, args: &ShowArgs) -> Result<Exit, Failure> {
     let test = run.read_test().map_err(bad_data)?;
     let verdict = run.read_verdict().map_err(bad_data)?;
-    let known = verdict.as_ref().map(|it| notices_for(run, it)).unwrap_or_default();
+    let known = verdict.as_ref().map_or_default(|it| notices_for(run, it));
     if args.format == Format::Json {
-        let diagnoses = verdict.as_ref().map(|it| diagnose_run(run, it)).unwrap_or_default();
+        let diagnoses = verdict.as_ref().map_or_default(|it| diagnose_run(run, it));
         print_json(&json!({
             "path": run.path(),
             "test": test,

@@ -26,7 +26,7 @@ pub(super) fn faults() -> String {
     );
     for fault in FaultKind::all() {
         let spec = fault.spec();
-        let limit = scheduling(fault).map(|limit| format!(" {limit}")).unwrap_or_default();
+        let limit = scheduling(fault).map_or_default(|limit| format!(" {limit}"));
         let _ = write!(text, "\n### {fault}\n\n{}{limit}\n\n", spec.sentence);
         let steps = step_syntax(fault);
         if !steps.is_empty() {
@@ -94,7 +94,7 @@ pub(super) fn causes() -> String {
     let rows = Cause::ALL.iter().map(|cause| {
         let id = cause.id();
         let mark = if issues.contains(&format!("signature = \"{id}\"")) { " *" } else { "" };
-        let parent = cause.spec().parent.map(|it| format!("`{it}`")).unwrap_or_default();
+        let parent = cause.spec().parent.map_or_default(|it| format!("`{it}`"));
         [format!("`{id}`{mark}"), cause.meaning().to_owned(), parent]
     });
     format!(

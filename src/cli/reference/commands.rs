@@ -125,7 +125,7 @@ fn meaning(argument: &Arg) -> String {
     }
     let values = argument.get_possible_values();
     let values = values.iter().filter(|value| !value.is_hide_set()).map(|value| {
-        let help = value.get_help().map(|help| format!(" ({help})")).unwrap_or_default();
+        let help = value.get_help().map_or_default(|help| format!(" ({help})"));
         format!("`{}`{help}", value.get_name())
     });
     let values = values.collect::<Vec<_>>().join(", ");

@@ -166,7 +166,7 @@ impl Client {
         let mut found = Vec::new();
         eventually("the end of a topic", || match consumer.poll(Duration::from_secs(1))? {
             Ok(record) => {
-                let key = record.key().map(text).unwrap_or_default();
+                let key = record.key().map_or_default(text);
                 found.push((key, record.payload().map(text)));
                 None
             }

@@ -94,7 +94,7 @@ fn find(json: &Value, path: &str) -> Option<Value> {
 
 fn shorten(text: String) -> String {
     let head = head_if_longer(&text, MAX_TEXT_CHARS);
-    head.map(|head| format!("{head}… {:.16x}", Sha256::digest(&text))).unwrap_or(text)
+    head.map(|head| format!("{head}… {:.16}", hex::encode(Sha256::digest(&text)))).unwrap_or(text)
 }
 
 #[cfg(test)]

@@ -134,7 +134,7 @@ pub(super) async fn fetched(
     let mut actual = Vec::new();
     for topic in &response.topics {
         for entry in &topic.partitions {
-            let note = entry.metadata.as_ref().map(ToString::to_string).unwrap_or_default();
+            let note = entry.metadata.as_ref().map_or_default(ToString::to_string);
             actual.push((topic.name.0.to_string(), entry.committed_offset, note));
         }
     }

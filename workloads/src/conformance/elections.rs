@@ -43,7 +43,7 @@ async fn electable(
     let known = attempt.send(check, broker, versions::METADATA, &all).await?;
     let mut others = Vec::new();
     for topic in &known.topics {
-        let name = topic.name.as_ref().map(|name| name.0.to_string()).unwrap_or_default();
+        let name = topic.name.as_ref().map_or_default(|name| name.0.to_string());
         others.extend(topic.partitions.iter().filter_map(|entry| {
             let preferred = entry.replica_nodes.first()?;
             let is_other = entry.isr_nodes.contains(preferred) && entry.leader_id != *preferred;

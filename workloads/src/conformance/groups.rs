@@ -318,7 +318,7 @@ pub(crate) async fn state(
     results
         .iter()
         .try_for_each(|entry| require_success(check, &group.coordinator, entry.error_code))?;
-    Ok(results.first().map(|result| result.group_state.to_string()).unwrap_or_default())
+    Ok(results.first().map_or_default(|result| result.group_state.to_string()))
 }
 
 pub(crate) async fn describe(

@@ -33,7 +33,7 @@ impl Suite<'_> {
         self,
         checks: impl AsyncFn(&mut Attempt) -> Result<(), Abort>,
     ) -> Vec<AttemptValue> {
-        let suffix = self.session.map(|number| format!("-{number}")).unwrap_or_default();
+        let suffix = self.session.map_or_default(|number| format!("-{number}"));
         let name = format!("{}{suffix}", self.name);
         let deadline = Deadline::after(self.budget);
         let mut backoff = INITIAL_BACKOFF;

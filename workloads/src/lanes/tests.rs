@@ -77,12 +77,17 @@ const UNUSED_APIS: Unused = &[
     ),
     (
         "they concern the whole cluster, not one lane",
-        "AddRaftVoter DescribeCluster DescribeQuorum RemoveRaftVoter UnregisterBroker UpdateFeatures",
+        "AddRaftVoter DescribeCluster DescribeQuorum RemoveRaftVoter UnregisterBroker
+         UnregisterController UpdateFeatures",
     ),
     (
         "the rig's clusters have no authentication or authorizer",
         "CreateAcls CreateDelegationToken DeleteAcls DescribeAcls DescribeDelegationToken
          ExpireDelegationToken RenewDelegationToken SaslAuthenticate SaslHandshake",
+    ),
+    (
+        "there is no model of streams groups",
+        "StreamsGroupDescribe StreamsGroupHeartbeat StreamsGroupTopologyDescriptionUpdate",
     ),
     ("there is no model of quotas", "AlterClientQuotas DescribeClientQuotas"),
     (

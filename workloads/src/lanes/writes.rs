@@ -299,7 +299,7 @@ fn txn_offset_commit(
         .with_group_id(names.group())
         .with_producer_id(txn.producer.id.into())
         .with_producer_epoch(txn.producer.epoch)
-        .with_generation_id(member.generation)
+        .with_generation_id_or_member_epoch(member.generation)
         .with_member_id(member.id)
         .with_group_instance_id(member.instance)
         .with_topics(vec![topic])

@@ -112,7 +112,7 @@ pub(crate) fn example(seen: &Observations<'_>, range: &Range<'_>) -> Example {
     let Range { first, last, stream, .. } = range;
     let (records, has) = (range.describe(), if range.count == 1 { "has" } else { "have" });
     let mut ops = vec![first.completed().index, last.completed().index];
-    let place = lacking_output(seen, range).map(|name| format!(" in {name}")).unwrap_or_default();
+    let place = lacking_output(seen, range).map_or_default(|name| format!(" in {name}"));
     let text = match (range.fate, last.offset()) {
         (Fate::Lost(Loss::Input), _) => {
             ops.extend(seen.complete_input(first.stream).and_then(|read| read.end));
@@ -121,7 +121,7 @@ pub(crate) fn example(seen: &Observations<'_>, range: &Range<'_>) -> Example {
         (Fate::Lost(Loss::Output | Loss::ExternalOutput), _) => {
             let output = seen.vanished(first).or(first.live.first().copied());
             ops.extend(output.map(|output| output.at.index));
-            let output = output.as_ref().map(Sighting::describe).unwrap_or_default();
+            let output = output.as_ref().map_or_default(Sighting::describe);
             format!(
                 "the final read lacks an output of {records} that was read earlier, at {output}"
             )
@@ -141,7 +141,7 @@ pub(crate) fn example(seen: &Observations<'_>, range: &Range<'_>) -> Example {
         (Fate::Pending, _) => {
             let wait = seen.wait_before_disaster();
             ops.extend(wait.map(|(at, _)| at.index));
-            let idle = wait.map(|(_, settled)| idle_time(settled)).unwrap_or_default();
+            let idle = wait.map_or_default(|(_, settled)| idle_time(settled));
             format!(
                 "{records} {has} no output{place}, and the application made no progress for {idle}"
             )
@@ -328,7 +328,7 @@ fn nothing_processed(seen: &Observations<'_>) -> String {
         } else {
             seen.output_problem()
         };
-    let _ = write!(reason, "{}", detail.map(|it| format!(": {it}")).unwrap_or_default());
+    let _ = write!(reason, "{}", detail.map_or_default(|it| format!(": {it}")));
     if let Some(state) = seen.waits.last().and_then(|(_, settled)| instance_state(settled)) {
         let _ = write!(reason, ". {state}");
     }

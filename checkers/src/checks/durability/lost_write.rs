@@ -136,8 +136,7 @@ fn skipped(
         ),
         None => "was written".to_owned(),
     };
-    let since =
-        last_read.map(|read| format!(" after index {}", read.completed)).unwrap_or_default();
+    let since = last_read.map_or_default(|read| format!(" after index {}", read.completed));
     let text = format!(
         "{}: {} {acknowledged} but never consumed{since}, although {other} was consumed \
          (index {}).",

@@ -106,7 +106,7 @@ fn check_exit(orders: &Orders<'_>, history: &History, exit: &Exit<'_>, findings:
     let id = history.probed.find(node);
     let probes = &history.probes[..history.probes.partition_point(|probe| probe.index < index)];
     let alive_ns = probes.iter().rfind(|it| Some(it.node) == id).map_or(0, |probe| probe.asked_ns);
-    let how = code.map(|code| format!(" with code {code}")).unwrap_or_default();
+    let how = code.map_or_default(|code| format!(" with code {code}"));
     let text =
         Sentence::new(format!("{node} had exited{how} although no fault had stopped it")).at(index);
     let from_ns = if is_watched { time_ns } else { alive_ns };

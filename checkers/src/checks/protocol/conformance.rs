@@ -119,7 +119,7 @@ fn check_suite(
                 Example { ops: failure.evidence, ..Example::new(broker, text) }
             });
         } else {
-            let cause = excuse.as_ref().map(|excuse| format!("; {excuse}")).unwrap_or_default();
+            let cause = excuse.as_ref().map_or_default(|excuse| format!("; {excuse}"));
             findings.inconclusive(&id, class, describe(last, observation).then(cause));
         }
     }
@@ -191,7 +191,7 @@ fn check_id(attempt: &Attempt, observation: &Observation) -> String {
 fn describe(At { index, value, .. }: &Attempt, observation: &Observation) -> Sentence {
     let Observation { subject, expected, actual, .. } = observation;
     let separator = if subject.is_empty() { "" } else { ": " };
-    let disturbance = value.disturbance.map(|cause| format!("; {cause}")).unwrap_or_default();
+    let disturbance = value.disturbance.map_or_default(|cause| format!("; {cause}"));
     Sentence::new(format!("{subject}{separator}expected {expected}, got {actual}"))
         .then(format!(" (attempt {}, ", value.attempt))
         .cite(*index)

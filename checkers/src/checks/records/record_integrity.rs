@@ -115,7 +115,7 @@ fn is_acknowledged(orders: &Orders<'_>, at: &RecordPosition) -> bool {
 /// Describes what `reader` found at a position. `problem` continues "the record".
 fn example(reader: RecordReader, at: &RecordPosition, index: u64, problem: &str) -> Example {
     let RecordPosition { partition, offset, node } = at;
-    let node = node.as_ref().map(|node| format!(" from {node}")).unwrap_or_default();
+    let node = node.as_ref().map_or_default(|node| format!(" from {node}"));
     let reader = names(reader).1;
     let text =
         format!("{partition}: the record that {reader} read{node} at offset {offset} {problem}.");

@@ -80,7 +80,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             }
         }
         // Without such an election, the only period has the same offsets.
-        let across = Some(&lasting).filter(|_| periods.containing(0, u64::MAX).is_err());
+        let across = periods.containing(0, u64::MAX).is_err().then_some(&lasting);
         for probes in by_period.values().chain(across) {
             disagreement(history, log.name, &spans(probes), findings);
         }

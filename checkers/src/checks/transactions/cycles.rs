@@ -372,7 +372,7 @@ impl<'a, 'h> Dependencies<'a, 'h> {
             }
             example = example.lines([op.invoked, op.completed]);
         }
-        let allowed = allowed.map(|label| format!("; allowed because {label}")).unwrap_or_default();
+        let allowed = allowed.map_or_default(|label| format!("; allowed because {label}"));
         example.text = format!(
             "Dependency cycle between operations, each identified by its completion: {}{allowed}.",
             reported.join("; ")

@@ -91,7 +91,7 @@ pub(in crate::diagnosis) fn compare<'a>(
     };
     risks.extend(diverged.map(risk(Severity::Lost)));
     for (node, events) in &events {
-        let batches = batches.get(node).map(Vec::as_slice).unwrap_or_default();
+        let batches = batches.get(node).map_or_default(Vec::as_slice);
         risks.extend(segment_damage::risks(partition, node, events, batches));
     }
     let mut replicas = Vec::new();

@@ -158,7 +158,7 @@ impl Display for Statement {
                 )
             }
             Self::Held { offset, epoch, nodes, is_on_disk } => {
-                let epoch = epoch.map(|it| format!(" of leader epoch {it}")).unwrap_or_default();
+                let epoch = epoch.map_or_default(|it| format!(" of leader epoch {it}"));
                 write!(f, "Offset {offset} has a record{epoch} on ")?;
                 match (is_on_disk, &nodes[..]) {
                     (false, _) => write!(f, "{}, the last leader", nodes.join(", ")),

@@ -295,7 +295,7 @@ impl<'a> Consumers<'a> {
             let subscribed: TopicPartitions =
                 sizes.flat_map(|(id, count)| (0..*count).map(|it| (id.clone(), it))).collect();
             let member = self.members.get(id.as_str());
-            for partition in member.map(|it| self.by_id(&it.owned)).unwrap_or_default() {
+            for partition in member.map_or_default(|it| self.by_id(&it.owned)) {
                 let text = format!("{id} keeps partition {} of topic {}", partition.1, partition.0);
                 if !subscribed.contains(&partition) {
                     broken.push((Rule::StaleAssignment, format!("{text} without a subscription")));

@@ -272,7 +272,7 @@ impl Log {
             if let Outcome::Ok(Reply::Offset(base)) = write.outcome { Some(base) } else { None };
         let is_attempt = Certainty::of(write) != Certainty::Rejected;
         self.note_attempt(batch, write, is_attempt, now);
-        self.permit_repeats(Some(batch).filter(|_| is_attempt), topic, now);
+        self.permit_repeats(is_attempt.then_some(batch), topic, now);
         self.check_sequence((batch, write), topic, now);
         if is_attempt {
             self.advance_producer(batch, base, now);

@@ -133,7 +133,7 @@ impl Log {
             return;
         };
         if !is_exempt(rule, self.forgetting(id, topic, now), now) {
-            now.report_on(last.map(LastWrite::subject).unwrap_or_default(), rule, earlier, text);
+            now.report_on(last.map_or_default(LastWrite::subject), rule, earlier, text);
         }
     }
 

@@ -203,7 +203,7 @@ pub(crate) fn replicated_logs<'a>(
     }
     for log in &mut logs {
         let record = decisions.of(log.name, log.topic_id);
-        log.entries = record.map(|it| entries(history, decisions, it)).unwrap_or_default();
+        log.entries = record.map_or_default(|it| entries(history, decisions, it));
         log.unclean_elections = record.filter(|it| it.is_complete).map(|record| {
             let unclean = record.elections().filter(|it| !it.is_clean());
             unclean.map(|it| (it.state.value.leader_epoch, it.state.at)).collect()
@@ -242,7 +242,7 @@ fn samples<'a>(
     let mut logs: BTreeMap<Incarnation<'a>, ReplicatedLog<'a>> = BTreeMap::new();
     for probe in attributable_probes(history).filter(|_| !lacks(history, Capability::ReplicaProbes))
     {
-        let id = Some(probe.topic_id).filter(|_| !topic_ids.has_single_id(probe.key));
+        let id = (!topic_ids.has_single_id(probe.key)).then_some(probe.topic_id);
         let log = logs.entry((history.probed.get(probe.key), id)).or_default();
         log.probes.push(probe);
         log.samples.push(Sample::of_probe(history, probe));

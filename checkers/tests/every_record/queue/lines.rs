@@ -100,7 +100,7 @@ fn restrict(line: &Line<'_>, key: &str) -> Json {
         Some(((head, polled), (_, tail))) => {
             let own =
                 polled.split_once(&format!("\"{key}\":")).and_then(|it| it.1.split_once("]]"));
-            let own = own.map(|(pairs, _)| format!("\"{key}\":{pairs}]]")).unwrap_or_default();
+            let own = own.map_or_default(|(pairs, _)| format!("\"{key}\":{pairs}]]"));
             Line { text: &format!("{head}[[\"poll\",{{{own}}}]]{tail}"), ..*line }.parse()
         }
         None => line.parse(),

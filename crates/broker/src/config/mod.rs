@@ -77,7 +77,7 @@ impl Config {
         for (name, value) in &config.topic_defaults {
             let setting = replication::metadata::settings::find_by_broker_name(name);
             if let Some(Err(_)) = setting.map(|setting| setting.check(value)) {
-                let expected = setting.map(ToString::to_string).unwrap_or_default();
+                let expected = setting.map_or_default(ToString::to_string);
                 reader.problem(format!("{name} is `{value}`; it must be {expected}"));
             }
         }

@@ -137,7 +137,7 @@ impl Active {
     async fn lead(&mut self, commands: &mut mpsc::Receiver<Command>) -> Lost {
         let mut leadership = self.quorum.leadership();
         let mut sessions = interval_at(Instant::now() + SESSION_TICK, SESSION_TICK);
-        let check = self.settings.imbalance_check.unwrap_or(Duration::from_secs(86_400));
+        let check = self.settings.imbalance_check.unwrap_or(Duration::from_hours(24));
         let mut imbalance = interval_at(Instant::now() + check, check);
         let leaderless_check = self.settings.leaderless_check;
         let mut leaderless = interval_at(Instant::now() + leaderless_check, leaderless_check);

@@ -43,7 +43,7 @@ impl Coordinator {
         let members = group.members.iter().map(|(id, member)| {
             let metadata = member.metadata.clone();
             let topics = metadata.topics.into_iter().map(|name| TopicName(text(name)));
-            let regex = metadata.pattern.map(|pattern| pattern.source).unwrap_or_default();
+            let regex = metadata.pattern.map_or_default(|pattern| pattern.source);
             // A member has a partition until it confirms the revocation.
             let held = &member.current.assigned | &member.current.revoking;
             Member::default()

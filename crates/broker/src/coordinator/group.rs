@@ -91,8 +91,7 @@ impl Member {
         self.protocols
             .iter()
             .find(|(name, _)| Some(name.as_str()) == protocol)
-            .map(|(_, metadata)| metadata.clone())
-            .unwrap_or_default()
+            .map_or_default(|(_, metadata)| metadata.clone())
     }
 
     /// Returns true if the member is waiting for a response and so cannot send heartbeats.
@@ -354,8 +353,7 @@ impl Group {
             member.assignment = assignments
                 .iter()
                 .find(|(id, _)| *id == member.id)
-                .map(|(_, bytes)| bytes.clone())
-                .unwrap_or_default();
+                .map_or_default(|(_, bytes)| bytes.clone());
             member.expires = now + member.session_timeout;
             if let Some(syncing) = member.syncing.take() {
                 // Ignore a send error: the client may have disconnected.

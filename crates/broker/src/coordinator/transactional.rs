@@ -126,7 +126,8 @@ pub(super) fn check_member(
     request: &TxnOffsetCommitRequest,
     offsets: &[PendingOffset],
 ) -> Result<(), ResponseError> {
-    let (generation, instance) = (request.generation_id, request.group_instance_id.as_deref());
+    let (generation, instance) =
+        (request.generation_id_or_member_epoch, request.group_instance_id.as_deref());
     let state = shard.groups.get(request.group_id.as_str()).map(|group| group.state);
     let is_anonymous = request.member_id.is_empty() && instance.is_none();
     if let Some(group) = shard.consumer_groups.get(request.group_id.as_str()) {

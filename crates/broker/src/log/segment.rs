@@ -389,5 +389,5 @@ fn number(bytes: &[u8]) -> u32 {
 
 /// Parses fixed-size entries, ignoring a torn one at the end.
 fn entries<const N: usize, T>(bytes: &[u8], read: impl Fn(&[u8]) -> T) -> Vec<T> {
-    bytes.chunks_exact(N).map(read).collect()
+    bytes.as_chunks::<N>().0.iter().map(|entry| read(entry)).collect()
 }

@@ -1,10 +1,9 @@
 //! Election timing: when a voter becomes a candidate, when it grants a pre-vote, and when a leader
 //! without a majority suspends heartbeats.
 //!
-//! Openraft randomizes each voter's timeout only at startup, so two voters with similar timeouts
-//! split every vote. It also lets an isolated voter return with a higher term and depose a healthy
-//! leader. This module instead staggers timeouts by rank and requires a majority of pre-votes
-//! (KIP-996).
+//! Openraft's random timeouts can split a vote, and make the time of a failover vary. This module
+//! instead staggers timeouts by rank. It requires a majority of pre-votes (KIP-996), so that an
+//! isolated voter cannot return with a higher term and depose a healthy leader.
 
 use std::time::Duration;
 
@@ -95,6 +94,7 @@ impl ElectionTiming {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::quorum::types::log_id;
 
     const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -103,7 +103,7 @@ mod tests {
     }
 
     fn log(term: u64, index: u64) -> LogId {
-        LogId::new(openraft::CommittedLeaderId::new(term, 1), index)
+        log_id(term, index)
     }
 
     fn grants_pre_vote(

@@ -116,14 +116,15 @@ pub(super) fn unusable(path: &Path, reason: &str) -> QuorumError {
 
 #[cfg(test)]
 mod tests {
-    use openraft::{CommittedLeaderId, EntryPayload};
+    use openraft::EntryPayload;
 
     use super::super::types::RaftEntry;
     use super::*;
+    use crate::quorum::types::log_id;
 
     #[test]
     fn each_sign_of_a_loss_is_found() {
-        let at = |index| Some(LogId::new(CommittedLeaderId::new(2, 1), index));
+        let at = |index| Some(log_id(2, index));
         let entry = || RaftEntry { log_id: at(5).unwrap(), payload: EntryPayload::Blank };
         let intact = || Files {
             dir: PathBuf::new(),

@@ -52,7 +52,7 @@ impl Incarnation {
     /// Returns the records that store the incarnation.
     pub(crate) fn records(self) -> Vec<Record> {
         let bytes = self.0.to_be_bytes();
-        let levels = bytes.chunks_exact(2).map(|mut word| word.get_i16());
+        let levels = bytes.as_chunks::<2>().0.iter().map(|word| i16::from_be_bytes(*word));
         let record = |(name, level): (&str, i16)| Record::Feature { name: name.to_owned(), level };
         WORDS.into_iter().zip(levels).map(record).collect()
     }
@@ -131,18 +131,17 @@ impl Identity {
 
 #[cfg(test)]
 mod tests {
-    use openraft::CommittedLeaderId;
-
     use super::super::entry::Entry;
-    use super::super::types::{LogId, Proposal};
+    use super::super::types::Proposal;
     use super::*;
+    use crate::quorum::types::log_id;
 
     const INCARNATION: Incarnation = Incarnation(0xfedc_0001_8000_7fff);
 
     /// Returns an entry of term 2 with records that were decided in `term`.
     fn entry(term: u64, records: Vec<Record>) -> RaftEntry {
         let payload = EntryPayload::Normal(Proposal { term, entry: Entry { records } });
-        RaftEntry { log_id: LogId::new(CommittedLeaderId::new(2, 1), 1), payload }
+        RaftEntry { log_id: log_id(2, 1), payload }
     }
 
     #[test]

@@ -111,10 +111,11 @@ fn declared(bytes: &[u8]) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::quorum::types::log_id;
     use proptest::prelude::*;
 
     fn entry(index: u64) -> RaftEntry {
-        let id = openraft::LogId::new(openraft::CommittedLeaderId::new(1, 1), index);
+        let id = log_id(1, index);
         openraft::Entry { log_id: id, payload: openraft::EntryPayload::Blank }
     }
 

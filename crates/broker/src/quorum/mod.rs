@@ -9,21 +9,24 @@
 //! | telling a cluster from a later one of the same name | `incarnation` |
 //! | the state machine, and snapshots of it | `state_machine` |
 //! | the latest applied entries, for observers | `journal` |
-//! | messages between nodes | `network` |
-//! | entries that are too large for one message | `parts` |
+//! | messages between nodes, sending and handling them | `messages`, `network`, `inbound` |
+//! | entries and snapshots that are too large for one message | `parts`, `chunks` |
 //! | a voter that may have lost entries or its vote | `standing`, `rejoin` |
 //! | rules for elections, pre-votes and timeouts | `elections` |
 //! | the election and heartbeat timer | `raft_timer` |
 //! | time of the last contact with each node | `contacts` |
 //! | one node's part of the quorum | [`Quorum`] |
 
+mod chunks;
 mod contacts;
 mod elections;
 pub(crate) mod entry;
 mod files;
+mod inbound;
 pub(crate) mod incarnation;
 mod journal;
 mod log_format;
+mod messages;
 mod network;
 mod node;
 mod parts;

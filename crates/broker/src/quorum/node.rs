@@ -2,29 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::error::{ClientWriteError, InitializeError, RaftError};
-use openraft::{BasicNode, ChangeMembers, Config, Raft, RaftMetrics, ServerState, SnapshotPolicy};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::errors::{ClientWriteError, ForwardReason, InitializeError, RaftError};
+use openraft::{BasicNode, ChangeMembers, Config, RaftMetrics, ServerState, SnapshotPolicy};
 use replication::types::NodeId;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::info;
 
 use super::contacts::{Contact, Contacts};
 use super::elections::ElectionTiming;
 use super::files::{Files, LOG, Loss};
+use super::inbound::Inbound;
 use super::incarnation::{Identity, Incarnation};
-use super::network::{self, Envelope, Network};
-use super::parts::Incoming;
-use super::raft_timer::RaftTimer;
+use super::messages::{Envelope, Message, Reply};
+use super::network::Network;
+use super::raft_timer::{RaftTimer, since_quorum_ack};
 use super::rejoin::{Rejoin, Voter};
 use super::standing::Standing;
-use super::state_machine::Machine;
+use super::state_machine::{Machine, Raft};
 use super::store::LogStore;
-use super::types::{MAX_PAYLOAD_BYTES, Proposal, Types};
+use super::types::{Proposal, Types};
 use super::{Applied, Leadership, QuorumError, QuorumNode, QuorumView, Transport, WriteError};
 use crate::fatal::Fatal;
 use crate::quorum::entry::Entry;
@@ -48,11 +50,11 @@ pub(crate) struct QuorumConfig {
 pub struct Quorum {
     id: u64,
     identity: Identity,
-    raft: Raft<Types>,
+    raft: Raft,
     machine: Machine,
     store: LogStore,
     rejoin: Rejoin,
-    incoming: Arc<Mutex<Incoming>>,
+    inbound: Arc<Inbound>,
     network: Network,
     /// Held while the observers change.
     observers: Arc<tokio::sync::Mutex<()>>,
@@ -131,7 +133,7 @@ impl Quorum {
         }
         let leadership =
             follow_leadership(&raft, timing, contacts.clone(), config.me, config.voters.clone());
-        let (write_limit, incoming) = (election * 2, Arc::default());
+        let inbound = Arc::new(Inbound::new(raft.clone(), store.clone(), contacts.clone(), timing));
         Ok(Self {
             id,
             identity,
@@ -139,71 +141,75 @@ impl Quorum {
             machine,
             store,
             rejoin,
-            incoming,
+            inbound,
             network,
             observers: Arc::default(),
             timing,
             contacts,
             leadership,
-            write_limit,
+            write_limit: election * 2,
         })
     }
 
     /// Handles a peer's RPC and returns the encoded response.
     pub(crate) async fn handle(&self, message: Bytes) -> Bytes {
-        let envelope = match network::open(&self.network.cluster, &message) {
-            Ok(envelope) => envelope,
-            Err(nonsense) => return nonsense,
+        let response = match serde_json::from_slice(&message) {
+            Ok(envelope) => self.respond(envelope).await,
+            Err(error) => Reply::Nonsense(error.to_string()),
         };
+        response.encode()
+    }
+
+    async fn respond(&self, envelope: Envelope) -> Reply {
         if let Some(rejection) = self.misdirection(&envelope).await {
             return rejection;
         }
-        let is_complete = self.rejoin.standing() == Standing::Complete;
-        if let Some(position) = network::report_position(&envelope, &self.store, is_complete) {
-            return position;
+        if let Message::Vote(candidacy) = &envelope.message
+            && candidacy.vote.0.is_none()
+        {
+            let is_complete = self.rejoin.standing() == Standing::Complete;
+            let is_earlier_release = envelope.to.is_none();
+            return if is_complete || is_earlier_release {
+                Reply::Vote(Ok(self.inbound.position()))
+            } else {
+                Reply::PartialPosition(self.inbound.position())
+            };
         }
-        let message = envelope.message;
-        if !self.rejoin.admits(&message).await {
-            return network::refusal();
+        if !self.rejoin.admits(&envelope.message).await {
+            return Reply::Nonsense(
+                "this voter has not caught up with the metadata log".to_owned(),
+            );
         }
-        network::handle(
-            &self.raft,
-            message,
-            &self.contacts,
-            (&self.store, &self.incoming),
-            |theirs| {
-                self.timing.grants_pre_vote(
-                    self.contacts.since_leader_contact(),
-                    theirs,
-                    self.store.last(),
-                )
-            },
-        )
-        .await
+        self.inbound.handle(envelope.message).await
     }
 
     /// Returns the response to a message that Raft must not see. Stops the node if the sender is its
     /// leader but does not continue its log. Other senders are only rejected.
-    async fn misdirection(&self, envelope: &Envelope) -> Option<Bytes> {
+    async fn misdirection(&self, envelope: &Envelope) -> Option<Reply> {
+        let (ours, theirs) = (&*self.network.cluster, &envelope.cluster);
+        if ours != theirs {
+            let reason = format!("cluster ID mismatch: expected {ours}, got {theirs}");
+            return Some(Reply::Nonsense(reason));
+        }
         if let Some(to) = envelope.to.filter(|to| *to != self.id) {
             let reason = format!("expected node {to}, but this is node {}", self.id);
-            return Some(network::misdirected(reason));
+            return Some(Reply::Misdirected(reason));
         }
         let leader = envelope.message.leader();
         if let Some((own, other)) =
             Incarnation::conflict(self.identity.incarnation(), envelope.incarnation)
         {
-            if let Some(id) = leader.and_then(|vote| vote.leader_id.voted_for) {
+            if let Some(id) = leader.map(|vote| vote.leader_id.voted_for) {
                 let found = self.network.other_incarnation(id, self.timing.request_timeout()).await;
                 self.identity.require_same(found.filter(|found| *found == other));
             }
-            return Some(network::other_incarnation(own));
+            return Some(Reply::OtherIncarnation(own));
         }
         if let Some(vote) = leader {
             let applied = self.machine.last_applied();
             // A deposed leader may have entries that were never committed.
             if let Some(entry) = applied.and_then(|applied| envelope.message.contradiction(applied))
-                && vote >= self.store.vote()
+                && Some(vote) >= self.store.vote().0
             {
                 self.identity.fatal.stop(format!(
                     "the quorum has lost committed entries: its leader has replaced entry {}, which \
@@ -212,7 +218,7 @@ impl Quorum {
                 ));
             }
         }
-        self.identity.fatal.current().map(network::misdirected)
+        self.identity.fatal.current().map(Reply::Misdirected)
     }
 
     /// Describes this node's log, with the applied entries from index `from` on.
@@ -220,11 +226,11 @@ impl Quorum {
         let (applied_index, entries) = self.machine.applied_since(from);
         // The vote is read last, so no later leader can have truncated the log that is described.
         let last_index = self.store.last().and_then(|it| i64::try_from(it.index).ok());
-        let vote = self.store.vote();
+        let term = self.store.vote().term();
         let leadership = self.leadership.borrow().clone();
         serde_json::json!({
-            "term": vote.leader_id.term,
-            "leads": leadership.i_lead && leadership.term == vote.leader_id.term,
+            "term": term,
+            "leads": leadership.i_lead && leadership.term == term,
             "last_index": last_index.unwrap_or(-1).max(applied_index),
             "applied_index": applied_index,
             "entries": entries.iter().map(Arc::as_ref).collect::<Vec<_>>(),
@@ -257,18 +263,12 @@ impl Quorum {
     /// Appends an entry that was decided in `term`. Returns its index once it is committed and
     /// applied locally.
     pub(crate) async fn write(&self, entry: Entry, term: u64) -> Result<i64, WriteError> {
-        let written = self.raft.client_write(Proposal { term, entry });
-        match timeout(self.write_limit, written).await {
-            Err(_) => Err(WriteError::Unknown),
-            Ok(Ok(written)) if written.data.0 => {
-                Ok(i64::try_from(written.log_id.index).unwrap_or(i64::MAX))
-            }
-            Ok(Ok(_)) => Err(WriteError::NotLeader { leader: None }),
-            Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to)))) => {
-                Err(WriteError::NotLeader { leader: to.leader_id.map(node_id) })
-            }
-            Ok(Err(error)) => Err(WriteError::Fatal(error.to_string())),
+        let proposal = Proposal { term, entry };
+        let written = self.append(|| self.raft.client_write(proposal.clone())).await?;
+        if !written.data.0 {
+            return Err(WriteError::NotLeader { leader: None });
         }
+        Ok(i64::try_from(written.log_id.index).unwrap_or(i64::MAX))
     }
 
     /// Commits an empty entry as a barrier and returns the term. Afterwards all earlier entries are
@@ -276,7 +276,7 @@ impl Quorum {
     ///
     /// Fails if this node is not the leader or the write times out.
     pub(crate) async fn await_ready_to_lead(&self) -> Result<u64, WriteError> {
-        let term = self.raft.metrics().borrow().current_term;
+        let term = self.raft.metrics().borrow_watched().current_term;
         self.write(Entry { records: Vec::new() }, term).await?;
         Ok(term)
     }
@@ -290,7 +290,7 @@ impl Quorum {
         let _observers = self.observers.lock().await;
         let (known, is_voter) = {
             let metrics = self.raft.metrics();
-            let metrics = metrics.borrow();
+            let metrics = metrics.borrow_watched();
             let membership = metrics.membership_config.membership();
             let known = membership.get_node(&raft_id(id)).map(|node| node.addr.clone());
             (known, membership.voter_ids().any(|voter| voter == raft_id(id)))
@@ -299,15 +299,12 @@ impl Quorum {
             return Ok(());
         }
         let node = BasicNode { addr: address };
-        let changed = async {
-            if known.is_some() {
-                let moved = ChangeMembers::SetNodes(BTreeMap::from([(raft_id(id), node)]));
-                self.raft.change_membership(moved, true).await
-            } else {
-                self.raft.add_learner(raft_id(id), node, false).await
-            }
-        };
-        self.change_membership(changed).await?;
+        if known.is_some() {
+            let moved = ChangeMembers::SetNodes(BTreeMap::from([(raft_id(id), node)]));
+            self.append(|| self.raft.change_membership(moved.clone(), true)).await?;
+        } else {
+            self.append(|| self.raft.add_learner(raft_id(id), node.clone(), false)).await?;
+        }
         info!(node = id.0, "added observer to the metadata quorum");
         Ok(())
     }
@@ -317,30 +314,44 @@ impl Quorum {
     pub(crate) async fn remove_unregistered_observers(&self) -> Result<(), WriteError> {
         let _observers = self.observers.lock().await;
         let metadata = Arc::clone(&self.identity.applied.borrow().state);
-        let membership = Arc::clone(&self.raft.metrics().borrow().membership_config);
-        let observers = membership.membership().learner_ids();
+        let membership = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
+        let observers = membership.membership().non_write_voter_ids();
         let gone: BTreeSet<u64> =
             observers.filter(|id| metadata.0.broker(node_id(*id)).is_none()).collect();
         if !gone.is_empty() {
             let removal = ChangeMembers::RemoveNodes(gone.clone());
-            self.change_membership(self.raft.change_membership(removal, false)).await?;
+            self.append(|| self.raft.change_membership(removal.clone(), false)).await?;
             info!(nodes = ?gone, "removed observers from the metadata quorum");
         }
         Ok(())
     }
 
-    async fn change_membership<T>(
-        &self,
-        change: impl Future<Output = Result<T, RaftError<u64, ClientWriteError<u64, BasicNode>>>>,
-    ) -> Result<T, WriteError> {
-        let changed = timeout(self.write_limit, change).await.map_err(|_| WriteError::Unknown)?;
-        changed.map_err(|error| match error {
-            RaftError::APIError(ClientWriteError::ForwardToLeader(to)) => {
-                WriteError::NotLeader { leader: to.leader_id.map(node_id) }
+    /// Runs `write` within the write timeout. Openraft rejects it without effect while no majority has
+    /// responded recently, such as just after an election or a pause, so it is then repeated.
+    async fn append<T, F>(&self, write: impl Fn() -> F) -> Result<T, WriteError>
+    where
+        F: Future<Output = Result<T, RaftError<Types, ClientWriteError<Types>>>>,
+    {
+        let written = async {
+            loop {
+                match write().await {
+                    Ok(written) => return Ok(written),
+                    Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => {
+                        if to.reason != ForwardReason::LeaseExpired {
+                            return Err(WriteError::NotLeader {
+                                leader: to.leader_id.map(node_id),
+                            });
+                        }
+                    }
+                    Err(RaftError::APIError(_)) => return Err(WriteError::Unknown),
+                    Err(RaftError::Fatal(error)) => {
+                        return Err(WriteError::Fatal(error.to_string()));
+                    }
+                }
+                sleep(LEASE_POLL).await;
             }
-            RaftError::APIError(_) => WriteError::Unknown,
-            RaftError::Fatal(error) => WriteError::Fatal(error.to_string()),
-        })
+        };
+        timeout(self.write_limit, written).await.unwrap_or(Err(WriteError::Unknown))
     }
 
     /// Returns for how long node `id` has responded to none of this leader's requests.
@@ -351,7 +362,7 @@ impl Quorum {
     /// Returns this node's view of the quorum. Only the leader knows the replication progress.
     pub(crate) fn describe(&self) -> QuorumView {
         let metrics = self.raft.metrics();
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         let end = metrics.last_log_index.map_or(0, |index| index + 1);
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
@@ -416,10 +427,7 @@ impl Quorum {
 }
 
 /// Stops Raft and fails if the log has other voters than the config. Raft would keep using them.
-async fn check_voters(
-    raft: &Raft<Types>,
-    configured: &BTreeMap<u64, String>,
-) -> Result<(), QuorumError> {
+async fn check_voters(raft: &Raft, configured: &BTreeMap<u64, String>) -> Result<(), QuorumError> {
     let stored = raft.with_raft_state(|it| it.membership_state.effective().voter_ids().collect());
     let stored: Vec<u64> = stored.await.map_err(|error| QuorumError::Raft(error.to_string()))?;
     let configured: Vec<u64> = configured.keys().copied().collect();
@@ -456,8 +464,8 @@ fn open_files(
 
 /// Bootstrap delay that lets the other nodes of a new cluster start.
 const START_TOGETHER: Duration = Duration::from_millis(100);
-/// Maximum number of snapshot bytes per message.
-const SNAPSHOT_CHUNK: u64 = MAX_PAYLOAD_BYTES as u64 / 2;
+/// How often a write is repeated while the leader awaits a majority.
+const LEASE_POLL: Duration = Duration::from_millis(5);
 
 fn raft_config(config: &QuorumConfig, timing: ElectionTiming) -> Config {
     Config {
@@ -465,12 +473,14 @@ fn raft_config(config: &QuorumConfig, timing: ElectionTiming) -> Config {
         // `raft_timer` drives elections and heartbeats, so `heartbeat_interval` is only the RPC
         // timeout.
         enable_tick: false,
+        enable_elect: false,
         heartbeat_interval: millis(timing.request_timeout()),
         election_timeout_min: config.election_timeout_ms,
         // How long after its last leader contact a voter rejects other candidates.
         election_timeout_max: config.election_timeout_ms + 1,
         install_snapshot_timeout: config.election_timeout_ms * 2,
-        snapshot_max_chunk_size: SNAPSHOT_CHUNK,
+        // Lets a leader replicate to a node whose disk was replaced. `standing` makes that safe.
+        allow_log_reversion: Some(true),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_after_entries),
         max_in_snapshot_log_to_keep: config.snapshot_after_entries / 10,
         ..Config::default()
@@ -505,17 +515,16 @@ async fn initialize(voter: Voter, rejoin: Rejoin, found_at: Instant) {
 /// Publishes leadership changes until Raft stops. A leader that has lost its majority reports no
 /// leader.
 fn follow_leadership(
-    raft: &Raft<Types>,
+    raft: &Raft,
     timing: ElectionTiming,
     contacts: Contacts,
     me: NodeId,
     voters: BTreeMap<NodeId, String>,
 ) -> watch::Receiver<Leadership> {
     let mut metrics = raft.metrics();
-    let of = move |metrics: &RaftMetrics<u64, BasicNode>| {
+    let of = move |metrics: &RaftMetrics<Types>| {
         let leader = metrics.current_leader.map(node_id);
-        let since_quorum_ack = metrics.millis_since_quorum_ack.map(Duration::from_millis);
-        let is_followed = leader != Some(me) || timing.leads(since_quorum_ack);
+        let is_followed = leader != Some(me) || timing.leads(since_quorum_ack(metrics));
         let leader = leader.filter(|_| is_followed);
         Leadership {
             i_lead: metrics.state == ServerState::Leader && leader == Some(me),
@@ -525,7 +534,8 @@ fn follow_leadership(
     };
     let (sender, leadership) = watch::channel(of(&metrics.borrow_and_update()));
     tokio::spawn(async move {
-        while metrics.changed().await.is_ok() {
+        // The loss of a majority is no event, so time alone can end the leadership.
+        while !matches!(timeout(timing.heartbeat_interval(), metrics.changed()).await, Ok(Err(_))) {
             let now = {
                 let metrics = metrics.borrow_and_update();
                 note_caught_up(&metrics, &contacts);
@@ -548,7 +558,7 @@ fn follow_leadership(
     leadership
 }
 
-fn note_caught_up(metrics: &RaftMetrics<u64, BasicNode>, contacts: &Contacts) {
+fn note_caught_up(metrics: &RaftMetrics<Types>, contacts: &Contacts) {
     for (id, matched) in metrics.replication.iter().flatten() {
         if matched.map(|matched| matched.index) == metrics.last_log_index {
             contacts.caught_up(*id);

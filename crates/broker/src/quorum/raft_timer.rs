@@ -1,6 +1,7 @@
 //! A voter's timer, which triggers heartbeats and elections.
 
-use openraft::{Raft, ServerState};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::{Instant as _, RaftMetrics, ServerState};
 use tokio::task::JoinSet;
 use tokio::time::{Duration, MissedTickBehavior, interval, timeout};
 use tracing::{debug, info};
@@ -10,11 +11,19 @@ use super::elections::ElectionTiming;
 use super::network::Network;
 use super::rejoin::Rejoin;
 use super::standing::Standing;
+use super::state_machine::Raft;
 use super::store::LogStore;
 use super::types::Types;
 
+/// Returns the time since a majority last responded to this leader.
+pub(super) fn since_quorum_ack(metrics: &RaftMetrics<Types>) -> Option<Duration> {
+    // A sole voter is its own majority, but openraft notes that only when an observer responds.
+    let has_peers = metrics.membership_config.voter_ids().nth(1).is_some();
+    metrics.last_quorum_acked.filter(|_| has_peers).map(|at| at.elapsed())
+}
+
 pub(super) struct RaftTimer {
-    pub(super) raft: Raft<Types>,
+    pub(super) raft: Raft,
     pub(super) timing: ElectionTiming,
     pub(super) contacts: Contacts,
     pub(super) network: Network,
@@ -52,7 +61,7 @@ impl RaftTimer {
 
     fn role(&self) -> Role {
         let metrics = self.raft.metrics();
-        let metrics = metrics.borrow();
+        let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
         Role {
             id: metrics.id,
@@ -60,7 +69,7 @@ impl RaftTimer {
             // A candidate votes for itself, which an incomplete voter may not.
             is_voter: membership.voter_ids().any(|voter| voter == metrics.id)
                 && self.rejoin.standing() == Standing::Complete,
-            since_quorum_ack: metrics.millis_since_quorum_ack.map(Duration::from_millis),
+            since_quorum_ack: since_quorum_ack(&metrics),
         }
     }
 
@@ -74,8 +83,6 @@ impl RaftTimer {
         if let Some(since) = role.since_quorum_ack {
             self.contacts.heard(since);
         }
-        // Trigger even while heartbeats are suspended, so that openraft refreshes
-        // `millis_since_quorum_ack`.
         self.raft.trigger().heartbeat().await.is_ok()
     }
 
@@ -90,7 +97,7 @@ impl RaftTimer {
             return true;
         }
         info!("election timeout and pre-vote granted; becoming a candidate");
-        self.raft.trigger().elect().await.is_ok()
+        self.raft.trigger().elect(false).await.is_ok()
     }
 
     /// Returns true if a majority, including this voter, grants a pre-vote.

@@ -10,17 +10,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use openraft::Raft;
 use openraft::raft::VoteRequest;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
 
 use super::files::Loss;
-use super::network::{Message, Network};
+use super::messages::Message;
+use super::network::Network;
 use super::standing::{Finding, Position, Standing};
+use super::state_machine::Raft;
 use super::store::LogStore;
-use super::types::{NO_CANDIDATE, Types, Vote};
+use super::types::{NO_CANDIDATE, Vote};
 use crate::blocking;
 use crate::log::durable_dir;
 
@@ -144,7 +145,7 @@ impl Rejoin {
 /// The parts of the local voter that a survey uses.
 pub(super) struct Voter {
     pub(super) id: u64,
-    pub(super) raft: Raft<Types>,
+    pub(super) raft: Raft,
     pub(super) store: LogStore,
     pub(super) network: Network,
     pub(super) survey_timeout: Duration,

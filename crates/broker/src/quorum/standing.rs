@@ -97,11 +97,12 @@ impl Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::quorum::types::log_id;
 
     const EMPTY: Position = Position { term: 0, last: None, is_complete: false };
 
     fn at(term: u64, index: u64) -> Position {
-        let last = Some(LogId::new(openraft::CommittedLeaderId::new(term, 1), index));
+        let last = Some(log_id(term, index));
         Position { term, last, is_complete: true }
     }
 

@@ -1,18 +1,19 @@
 //! Raft's state machine: the metadata image, and snapshots of it.
 
 use std::fs;
-use std::io::{self, Cursor};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use openraft::storage::{RaftStateMachine, Snapshot};
-use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, StorageIOError};
+use futures_util::{Stream, TryStreamExt as _};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::journal::{self, AppliedEntry, Journal};
-use super::types::{LogId, Membership, RaftEntry, SnapshotMeta, StorageError, Types, WasApplied};
+use super::types::{LogId, Membership, RaftEntry, Snapshot, SnapshotMeta, Types, WasApplied};
 use super::{Applied, QuorumError};
 use crate::blocking;
 use crate::log::checkpoint::write_atomically;
@@ -22,6 +23,8 @@ use crate::quorum::entry::{Entry, Metadata};
 const PREFIX: &str = "snapshot-";
 /// Number of snapshots to retain.
 const RETAINED_SNAPSHOTS: usize = 2;
+
+pub(super) type Raft = openraft::Raft<Types, Machine>;
 
 /// The on-disk form of a snapshot.
 #[derive(Debug, Serialize, Deserialize)]
@@ -249,73 +252,65 @@ impl Inner {
 }
 
 impl RaftSnapshotBuilder<Types> for Machine {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StorageError> {
+    type SnapshotData = Vec<u8>;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let stored = {
             let inner = self.lock();
             let meta = SnapshotMeta {
                 last_log_id: inner.applied,
                 last_membership: inner.membership.clone(),
-                snapshot_id: format!("{}", index_of(inner.applied)),
             };
             Stored { meta, state: Metadata::clone(&inner.state) }
         };
-        let (meta, bytes) = self
-            .store(stored)
-            .await
-            .map_err(|error| StorageIOError::write_snapshot(None, &error))?;
+        let (meta, bytes) = self.store(stored).await?;
         info!(index = index_of(meta.last_log_id), bytes = bytes.len(), "created metadata snapshot");
-        Ok(Snapshot { meta, snapshot: Box::new(Cursor::new(bytes)) })
+        Ok(Snapshot { meta, snapshot: bytes })
     }
 }
 
 impl RaftStateMachine<Types> for Machine {
     type SnapshotBuilder = Self;
+    type SnapshotData = Vec<u8>;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, Membership), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, Membership)> {
         let inner = self.lock();
         Ok((inner.applied, inner.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<WasApplied>, StorageError>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = RaftEntry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
+        let entries: Vec<_> = entries.try_collect().await?;
         let mut inner = self.lock();
-        let taken = entries.into_iter().map(|entry| inner.apply_and_retain(entry)).collect();
+        let apply = |(entry, responder)| (inner.apply_and_retain(entry), responder);
+        let outcomes: Vec<_> = entries.into_iter().map(apply).collect();
+        // A writer reads the state as soon as it has its response.
         inner.publish();
-        Ok(taken)
+        for (was_applied, responder) in outcomes {
+            if let Some(responder) = responder {
+                responder.send(was_applied);
+            }
+        }
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta,
-        snapshot: Box<Cursor<Vec<u8>>>,
-    ) -> Result<(), StorageError> {
-        let bytes = snapshot.into_inner();
-        let signature = Some(meta.signature());
-        let stored: Stored = serde_json::from_slice(&bytes)
-            .map_err(|error| StorageIOError::read_snapshot(signature.clone(), &error))?;
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, bytes: Vec<u8>) -> io::Result<()> {
+        let stored: Stored = serde_json::from_slice(&bytes)?;
         let state = stored.state.clone();
-        let stored = Stored { meta: meta.clone(), state: stored.state };
-        self.store(stored)
-            .await
-            .map_err(|error| StorageIOError::write_snapshot(signature, &error))?;
+        self.store(Stored { meta: meta.clone(), ..stored }).await?;
         info!(index = index_of(meta.last_log_id), "installed metadata snapshot of the leader");
         self.lock().take(Stored { meta: meta.clone(), state }, bytes);
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, StorageError> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         let newest = self.lock().newest.clone();
-        Ok(newest.map(|(meta, bytes)| Snapshot { meta, snapshot: Box::new(Cursor::new(bytes)) }))
+        Ok(newest.map(|(meta, bytes)| Snapshot { meta, snapshot: bytes }))
     }
 }

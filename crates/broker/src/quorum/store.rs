@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
-use openraft::{OptionalSend, RaftLogReader, StorageIOError};
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+use openraft::{OptionalSend, RaftLogReader};
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -21,8 +21,9 @@ use tracing::warn;
 use super::QuorumError;
 use super::files::{Files, LOG, PURGED, VOTE, unusable};
 use super::log_format::line;
+use super::messages::MaybeVote;
 use super::state_machine::InSnapshot;
-use super::types::{LogId, MAX_PAYLOAD_BYTES, NO_CANDIDATE, RaftEntry, StorageError, Types, Vote};
+use super::types::{LogId, MAX_PAYLOAD_BYTES, NO_CANDIDATE, RaftEntry, Types, Vote};
 use crate::blocking;
 use crate::log::checkpoint::write_atomically;
 use crate::log::durable_dir;
@@ -113,17 +114,17 @@ impl LogStore {
     /// other entries under log IDs that its followers have, so it must be elected again instead.
     pub(super) fn resign(&self, me: u64) {
         let mut inner = self.lock();
-        let (vote, last) = (inner.vote.unwrap_or_default(), inner.last());
+        let (vote, last) = (MaybeVote(inner.vote), inner.last());
         let last_term = last.map_or(0, |last| last.leader_id.term);
-        if vote.leader_id.term < last_term {
+        if vote.term() < last_term {
             inner.vote = Some(Vote::new(last_term, NO_CANDIDATE));
-        } else if vote.leader_id.voted_for == Some(me) {
-            inner.vote = Some(Vote::new(vote.leader_id.term, me));
+        } else if vote.0.is_some_and(|vote| vote.leader_id.voted_for == me) {
+            inner.vote = Some(Vote::new(vote.term(), me));
         }
     }
 
-    pub(super) fn vote(&self) -> Vote {
-        self.lock().vote.unwrap_or_default()
+    pub(super) fn vote(&self) -> MaybeVote {
+        MaybeVote(self.lock().vote)
     }
 
     pub(super) fn contains(&self, log_id: LogId) -> bool {
@@ -230,8 +231,12 @@ impl RaftLogReader<Types> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<RaftEntry>, StorageError> {
+    ) -> io::Result<Vec<RaftEntry>> {
         Ok(self.lock().entries.range(range).map(|(_, (_, entry))| entry.clone()).collect())
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(self.lock().vote)
     }
 
     /// Returns the entries for one message: as many as fit, and at least one.
@@ -239,7 +244,7 @@ impl RaftLogReader<Types> for LogStore {
         &mut self,
         start: u64,
         end: u64,
-    ) -> Result<Vec<RaftEntry>, StorageError> {
+    ) -> io::Result<Vec<RaftEntry>> {
         let inner = self.lock();
         let position = |index| inner.entries.get(&index).map_or(inner.end, |(at, _)| *at);
         let limit = position(start) + MAX_PAYLOAD_BYTES as u64;
@@ -252,7 +257,7 @@ impl RaftLogReader<Types> for LogStore {
 impl RaftLogStorage<Types> for LogStore {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, StorageError> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let inner = self.lock();
         Ok(LogState { last_purged_log_id: inner.purged, last_log_id: inner.last() })
     }
@@ -261,7 +266,7 @@ impl RaftLogStorage<Types> for LogStore {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let vote = *vote;
         self.work(move |inner| {
             write_json(&inner.dir.join(VOTE), &vote)?;
@@ -269,60 +274,44 @@ impl RaftLogStorage<Types> for LogStore {
             Ok(())
         })
         .await
-        .map_err(|error| StorageIOError::write_vote(&error).into())
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        Ok(self.lock().vote)
-    }
-
-    async fn append<I>(
-        &mut self,
-        entries: I,
-        callback: LogFlushed<Types>,
-    ) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
     where
         I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<RaftEntry> = entries.into_iter().collect();
-        let written = self.work(move |inner| inner.append(entries)).await;
-        match written {
-            Ok(()) => {
-                callback.log_io_completed(Ok(()));
-                Ok(())
-            }
-            Err(error) => Err(StorageIOError::write_logs(&error).into()),
-        }
+        self.work(move |inner| inner.append(entries)).await?;
+        callback.io_completed(Ok(()));
+        Ok(())
     }
 
-    async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        self.work(move |inner| inner.truncate(log_id.index))
-            .await
-            .map_err(|error| StorageIOError::write_logs(&error).into())
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        self.work(move |inner| inner.truncate(last.map_or(0, |last| last.index + 1))).await
     }
 
     /// Waits for the snapshot before purging. Openraft purges concurrently with installing a
     /// snapshot, and a crash must leave either the entries or the snapshot.
-    async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let purged = match self.await_snapshot(log_id).await {
+    async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
+        match self.await_snapshot(log_id).await {
             Ok(()) => self.work(move |inner| inner.purge(log_id)).await,
             Err(reason) => {
                 Err(io::Error::other(format!("no snapshot with entry {log_id}: {reason}")))
             }
-        };
-        purged.map_err(|error| StorageIOError::write_logs(&error).into())
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use openraft::{CommittedLeaderId, EntryPayload};
+    use openraft::EntryPayload;
 
     use super::*;
+    use crate::quorum::types::log_id;
 
     fn entry(term: u64, index: u64) -> RaftEntry {
-        let log_id = LogId::new(CommittedLeaderId::new(term, 1), index);
+        let log_id = log_id(term, index);
         RaftEntry { log_id, payload: EntryPayload::Blank }
     }
 
@@ -372,7 +361,7 @@ mod tests {
         ] {
             store.save_vote(&stored).await.unwrap();
             store.resign(1);
-            assert_eq!(store.vote(), expected);
+            assert_eq!(store.vote().0, Some(expected));
         }
     }
 

@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Mutex, Weak};
 
-use openraft::testing::{StoreBuilder, Suite};
+use openraft::StorageError;
+use openraft::testing::log::{StoreBuilder, Suite};
 use replication::metadata::Record;
 use replication::types::BrokerEpoch;
 use tempfile::TempDir;
@@ -21,7 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::files::Files;
 use super::state_machine::Machine;
 use super::store::LogStore;
-use super::types::{LogId, StorageError, Types};
+use super::types::{Types, log_id};
 use super::*;
 use crate::quorum::entry::Entry;
 
@@ -419,19 +420,19 @@ async fn commit_index_is_recent_only_while_a_leader_sends_it() {
 struct Stores;
 
 impl StoreBuilder<Types, LogStore, Machine, TempDir> for Stores {
-    async fn build(&self) -> Result<(TempDir, LogStore, Machine), StorageError> {
+    async fn build(&self) -> Result<(TempDir, LogStore, Machine), StorageError<Types>> {
         let dir = tempfile::tempdir().unwrap();
         let machine = Machine::open(dir.path()).unwrap();
         // Pretend that a snapshot covers every entry, because openraft's test suite purges without
         // taking one.
-        let last = LogId::new(openraft::CommittedLeaderId::new(u64::MAX, 0), u64::MAX);
+        let last = log_id(u64::MAX, u64::MAX);
         let files = Files::read(dir.path()).unwrap();
         let store = LogStore::open(files, watch::Sender::new(Ok(Some(last))).subscribe()).unwrap();
         Ok((dir, store, machine))
     }
 }
 
-#[test]
-fn the_store_passes_openrafts_own_tests() {
-    Suite::test_all(Stores).unwrap();
+#[tokio::test]
+async fn the_store_passes_openrafts_own_tests() {
+    Suite::test_all(Stores).await.unwrap();
 }

@@ -1,7 +1,9 @@
 //! Type parameters for openraft.
 
-use std::io::Cursor;
+use std::fmt;
 
+use openraft::impls::leader_id_std::LeaderId;
+use openraft::type_config::alias;
 use serde::{Deserialize, Serialize};
 
 use crate::quorum::entry::Entry;
@@ -21,6 +23,12 @@ pub(super) struct Proposal {
     pub(super) entry: Entry,
 }
 
+impl fmt::Display for Proposal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} records of term {}", self.entry.records.len(), self.term)
+    }
+}
+
 /// False if the entry was ignored because of a term mismatch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct WasApplied(pub(super) bool);
@@ -30,16 +38,17 @@ openraft::declare_raft_types!(
     pub(super) Types:
         D = Proposal,
         R = WasApplied,
-        NodeId = u64,
-        Node = openraft::BasicNode,
-        Entry = openraft::Entry<Types>,
-        SnapshotData = Cursor<Vec<u8>>,
-        AsyncRuntime = openraft::TokioRuntime,
+        LeaderId = LeaderId<u64, u64>,
 );
 
-pub(super) type LogId = openraft::LogId<u64>;
-pub(super) type RaftEntry = openraft::Entry<Types>;
-pub(super) type Vote = openraft::Vote<u64>;
-pub(super) type StorageError = openraft::StorageError<u64>;
-pub(super) type Membership = openraft::StoredMembership<u64, openraft::BasicNode>;
-pub(super) type SnapshotMeta = openraft::SnapshotMeta<u64, openraft::BasicNode>;
+pub(super) type LogId = alias::LogIdOf<Types>;
+pub(super) type RaftEntry = alias::EntryOf<Types>;
+pub(super) type Vote = alias::VoteOf<Types>;
+pub(super) type Membership = alias::StoredMembershipOf<Types>;
+pub(super) type SnapshotMeta = alias::SnapshotMetaOf<Types>;
+pub(super) type Snapshot = alias::SnapshotOf<Types, Vec<u8>>;
+
+#[cfg(test)]
+pub(super) fn log_id(term: u64, index: u64) -> LogId {
+    LogId::new(alias::CommittedLeaderIdOf::<Types>::new(term), index)
+}

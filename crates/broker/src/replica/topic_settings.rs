@@ -14,9 +14,7 @@ pub(super) fn topic_settings(image: &Image, topic: &str, config: &Config) -> Top
     let node = Some(config.node);
     let number = |name: &str| effective_number(image, defaults, node, topic, name);
     let text = |name: &str| {
-        find(name)
-            .map(|setting| effective(image, defaults, node, topic, setting).0)
-            .unwrap_or_default()
+        find(name).map_or_default(|setting| effective(image, defaults, node, topic, setting).0)
     };
     let positive = |number: i64| u64::try_from(number).ok();
     let policy = text("cleanup.policy");

@@ -14,7 +14,7 @@ use crate::server::listener_kind::ListenerKind;
 use crate::server::request::{IncomingRequest, Reply, encode};
 use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::NodeServices;
-use crate::wire::field::{Request, string};
+use crate::wire::field::{Request, int32, string};
 use crate::wire::header::Header;
 
 /// All supported APIs, ordered by key.
@@ -86,6 +86,8 @@ static API_VERSIONS: ServedApi = ServedApi::by_all(
     Request::of::<ApiVersionsRequest>(&[
         string("client_software_name").since(3),
         string("client_software_version").since(3),
+        string("cluster_id").since(5).nullable(),
+        int32("node_id").since(5),
     ]),
     handled_by!(handle),
 );

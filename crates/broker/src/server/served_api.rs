@@ -106,7 +106,7 @@ pub(super) fn error_codes<T: Decodable>(
     version: i16,
     read: fn(T) -> Vec<i16>,
 ) -> Vec<i16> {
-    T::decode(&mut body.clone(), version).map(read).unwrap_or_default()
+    T::decode(&mut body.clone(), version).map_or_default(read)
 }
 
 /// Builds a [`Handler`] that decodes the request, calls the given async function and encodes its

@@ -79,7 +79,7 @@ pub async fn bisect(
 
 /// Returns the rate on the bad builds of the bisections beside `dir` that have the same `key`.
 fn earlier_rate(dir: &Path, key: &str) -> Result<Rate, Failure> {
-    let others = dir.parent().map(subdirectories).unwrap_or_default();
+    let others = dir.parent().map_or_default(subdirectories);
     let stored = others.iter().map(|it| stored_file::read_if_intact(BISECTION, &it.join(FILE)));
     let stored: Vec<Option<Bisection>> = stored.collect::<Result<_, _>>()?;
     let trials =

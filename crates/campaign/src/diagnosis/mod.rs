@@ -22,7 +22,7 @@ pub(crate) use crash::{Crashes, first_root_exception};
 pub(crate) fn all_findings(run: &RunDir) -> Result<Vec<Finding>, Failure> {
     let (plan, verdict) = (run.read_test()?.plan, run.read_verdict()?);
     let verdict = verdict.filter(|it| it.valid == Validity::False);
-    Ok(verdict.map(|it| Finding::all(&diagnose(run, &it), &plan, &it)).unwrap_or_default())
+    Ok(verdict.map_or_default(|it| Finding::all(&diagnose(run, &it), &plan, &it)))
 }
 
 /// Returns an empty history if the file is unreadable, so that nothing is explained.

@@ -120,7 +120,7 @@ impl Tried {
     }
 
     fn problem(&self) -> String {
-        self.trial.problem.as_ref().map(|it| format!(" ({it})")).unwrap_or_default()
+        self.trial.problem.as_ref().map_or_default(|it| format!(" ({it})"))
     }
 }
 

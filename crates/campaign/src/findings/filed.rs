@@ -116,7 +116,7 @@ impl Tracked {
         let accepted = Accepted {
             finding: self.id.clone(),
             system: self.system.clone(),
-            night: self.nights.last().map(|it| it.stamp.begun_at.clone()).unwrap_or_default(),
+            night: self.nights.last().map_or_default(|it| it.stamp.begun_at.clone()),
             ..Accepted::default()
         };
         let issue = Issue::new(&self.release, DefectId::default(), self.link(reason.as_deref()));

@@ -145,7 +145,7 @@ impl Tracked {
                 )
             }
             (State::Accepted, Some(it)) => {
-                let reason = it.reason.as_ref().map(|it| format!(": {it}")).unwrap_or_default();
+                let reason = it.reason.as_ref().map_or_default(|it| format!(": {it}"));
                 format!("Accepted until {}{reason}", it.until)
             }
             (_, Some(it)) if it.until.is_before(last.day()) => {
@@ -247,8 +247,7 @@ impl Tracked {
             document.field(label, &command);
         }
         for acceptance in self.acceptances() {
-            let reason =
-                acceptance.reason.as_ref().map(|it| format!(" ({it})")).unwrap_or_default();
+            let reason = acceptance.reason.as_ref().map_or_default(|it| format!(" ({it})"));
             document.heading(&format!("accepted until {}{reason}", acceptance.until));
             for it in &descriptions(acceptance.fingerprints.iter()) {
                 document.bullet(it);

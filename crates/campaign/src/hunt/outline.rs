@@ -54,7 +54,7 @@ impl Findings {
     }
 
     fn notes(&self) -> Vec<(String, String)> {
-        let shard = self.shard.map(|shard| format!(", shard {shard}")).unwrap_or_default();
+        let shard = self.shard.map_or_default(|shard| format!(", shard {shard}"));
         let seeds = self.evicted.iter().map(|run| run.file_name().unwrap_or_default().display());
         let evicted = format!("for lack of space (see --keep): seeds {}", list(seeds));
         let notes = [

@@ -184,9 +184,9 @@ impl Issue {
     }
 
     pub(super) fn summary(&self) -> String {
-        let title = self.title.as_ref().map(|title| format!("{title}: ")).unwrap_or_default();
+        let title = self.title.as_ref().map_or_default(|title| format!("{title}: "));
         let versions = String::from(self.versions.clone());
-        let fixed = self.fixed.as_ref().map(|it| format!("; fixed in {it}")).unwrap_or_default();
+        let fixed = self.fixed.as_ref().map_or_default(|it| format!("; fixed in {it}"));
         format!("{title}{} (seen in {}{fixed})", self.link, versions.trim_start_matches('='))
     }
 }

@@ -40,10 +40,7 @@ impl IssueStatus {
     pub(crate) fn describe(&self) -> String {
         match (self.status, self.last_seen_nights_ago) {
             (Status::Expired, _) => {
-                format!(
-                    "expired after {}",
-                    self.issue.expires.map(String::from).unwrap_or_default()
-                )
+                format!("expired after {}", self.issue.expires.map_or_default(String::from))
             }
             (Status::Reproduced, _) if self.runs == 1 => "reproduced in 1 run".to_owned(),
             (Status::Reproduced, _) => format!("reproduced in {} runs", self.runs),

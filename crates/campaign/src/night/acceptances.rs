@@ -28,7 +28,7 @@ fn file_of(results: &Path, register: &Register, finding: &str) -> Result<Option<
 
 fn with_remark(text: String, change: &str, file: Option<&Path>) -> String {
     let remark = |it| format!("\n{change} {}; commit that file to share this", shell_path(it));
-    text + &file.map(remark).unwrap_or_default()
+    text + &file.map_or_default(remark)
 }
 
 /// Accepts `finding` up to the day `until`, and describes the result.

@@ -252,7 +252,7 @@ impl FollowUps {
         for tracked in register.findings_mut().filter(|it| self.accepts_baseline && is_own(it)) {
             let key = (
                 tracked.id.clone(),
-                tracked.follow_up.as_ref().map(|it| it.run.clone()).unwrap_or_default(),
+                tracked.follow_up.as_ref().map_or_default(|it| it.run.clone()),
             );
             if !done.contains(&key)
                 && tracked

@@ -8,7 +8,6 @@
 use std::path::Path;
 use std::time::Duration;
 
-use chrono::DateTime;
 use quick_junit::NonSuccessKind::{Error, Failure};
 use quick_junit::{SerializeError, TestCase, TestCaseStatus, TestSuite};
 
@@ -20,7 +19,7 @@ use crate::result::Outcome;
 pub fn junit(summary: &Summary<'_>, report: &Report) -> Result<String, SerializeError> {
     let frame = &summary.frame;
     let mut suite = TestSuite::new("nightly");
-    suite.timestamp = DateTime::parse_from_rfc3339(&frame.begun_at).ok();
+    suite.timestamp = frame.begun_at.parse().ok();
     suite.extra.insert("hostname".into(), xml(&frame.host).into());
     suite
         .set_time(Duration::from_millis(frame.spent_ms))

@@ -39,7 +39,7 @@ pub fn merge(sources: &[PathBuf], seed: Option<u64>, store: &Store<'_>) -> Resul
     let found = find_shards(sources, &mut ignored)?;
     let candidates = found.values().filter(|it| seed.is_none_or(|seed| seed == it.seed));
     let Some(newest) = candidates.max_by_key(|manifest| &manifest.begun_at) else {
-        let with_seed = seed.map(|seed| format!(" --seed {seed}")).unwrap_or_default();
+        let with_seed = seed.map_or_default(|seed| format!(" --seed {seed}"));
         ignored.insert(0, format!("found no results of `nightly --shard I/N{with_seed}`"));
         return Err(Failure::bad_data(ignored.join("; ")));
     };

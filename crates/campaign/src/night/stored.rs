@@ -83,7 +83,7 @@ pub fn point(dir: &Path) -> Result<Option<Point>, Failure> {
 /// Returns the nights before the one in `dir`, oldest first, and then that night with `report`.
 pub fn trend(dir: &Path, report: &Report) -> Result<Vec<Point>, Failure> {
     let name = dir.file_name().unwrap_or_default();
-    let mut nights: Vec<PathBuf> = dir.parent().map(subdirectories).unwrap_or_default();
+    let mut nights: Vec<PathBuf> = dir.parent().map_or_default(subdirectories);
     // A superseded merge has no manifest.
     nights.retain(|it| it.file_name() < Some(name) && Manifest::exists(it));
     let earlier = nights.iter().skip(nights.len().saturating_sub(MAX_POINTS - 1));

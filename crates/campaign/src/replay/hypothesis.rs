@@ -89,7 +89,7 @@ impl Hypothesis {
         let disk_loss = |fault| Some(Self::DiskLoss { fault, is_total: !has_survivor });
         let is_certain =
             matches!(cause, Some(Cause::AcksOneIsolatedLeader | Cause::UncleanElection));
-        match cause.map(|it| it.spec().replay).unwrap_or_default() {
+        match cause.map_or_default(|it| it.spec().replay) {
             // These losses need the leader to fail before replicating a write. Isolate the leader,
             // so that this does not depend on chance.
             Replay::IsolatedLeader if history.nemesis.is_empty() => Some(Self::IsolatedLeader),

@@ -60,7 +60,7 @@ pub(super) fn from_faults(plan: &Plan, history: &History, partition: &Key, pace:
         history.probes.iter().filter(|probe| Some(probe.key) == id && probe.leads).collect();
     // The initial replicas. Those that a reassignment adds later keep their node names.
     let full = leaders.iter().find(|it| it.state.isr.len() == plan.replication_factor as usize);
-    let initial = full.map(|probe| isr(probe)).unwrap_or_default();
+    let initial = full.map_or_default(|probe| isr(probe));
     // A node without an alias may have a replica in the replay, and so be named twice.
     let has_roles = pace == Pace::Condition || initial.len() == plan.cluster.brokers as usize;
     let aliases = leaders.first().filter(|_| has_roles).map_or_else(Aliases::default, |first| {
@@ -82,7 +82,7 @@ pub(super) fn from_faults(plan: &Plan, history: &History, partition: &Key, pace:
             let mut steps = at(steps);
             let times = || steps.iter().chain(&upgrade).filter_map(Step::time);
             program.steps.extend(times().min().map(|it| Step::from(Action::AwaitProgress(it))));
-            let last = times().max().map(|it| it + FINAL_WAIT).unwrap_or_default();
+            let last = times().max().map_or_default(|it| it + FINAL_WAIT);
             let end = limit.unwrap_or_else(|| last.max(load_duration(plan, history)));
             steps.push(Step { start: Start::At(end, None), ..Action::Load(false).into() });
             steps
@@ -238,7 +238,7 @@ fn on_conditions(
         isr: isr(probe),
     };
     let mut steps = Vec::new();
-    let mut state = leaders.first().map(|probe| state_of(probe)).unwrap_or_default();
+    let mut state = leaders.first().map_or_default(|probe| state_of(probe));
     let mut previous_ns = workload_start_ns(history);
     for (time_ns, step) in timed {
         if let Some(probe) = latest_change(leaders, time_ns)

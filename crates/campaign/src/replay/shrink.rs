@@ -168,8 +168,7 @@ impl<'a> ClusterTrials<'a> {
         };
         let lanes = verdicts.flat_map(|it| it.lanes);
         let failed = lanes.filter(|lane| lane.failures.iter().any(is_target));
-        let mut causes =
-            results.reproductions.first().map(|it| it.causes.clone()).unwrap_or_default();
+        let mut causes = results.reproductions.first().map_or_default(|it| it.causes.clone());
         causes.retain(|cause| {
             cause.cause().is_some()
                 && results.reproductions.iter().all(|it| it.causes.contains(cause))

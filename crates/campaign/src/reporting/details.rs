@@ -33,9 +33,9 @@ pub(crate) fn pair_items(pairs: &Pairs) -> impl Iterator<Item = Item> {
 pub(crate) fn section_of(statuses: &[IssueStatus]) -> Section {
     let item = |status: &IssueStatus| {
         let Issue { system, signature, title, link, fixed, .. } = &status.issue;
-        let fixed = fixed.as_ref().map(|it| format!("; fixed in {it}")).unwrap_or_default();
+        let fixed = fixed.as_ref().map_or_default(|it| format!("; fixed in {it}"));
         let source = if link.starts_with("docs/") { " in Highwater's repository" } else { "" };
-        let title = title.as_ref().map(|it| format!("{it}: ")).unwrap_or_default();
+        let title = title.as_ref().map_or_default(|it| format!("{it}: "));
         Item::new(format!("{system} {signature}: {}{fixed}", status.describe()))
             .detail(format!("{title}{link}{source}"))
     };

@@ -188,7 +188,7 @@ impl Reported {
 
     /// Returns its ID, and what broke.
     pub(crate) fn title(&self) -> String {
-        let id = self.id.as_ref().map(|id| format!("{id} ")).unwrap_or_default();
+        let id = self.id.as_ref().map_or_default(|id| format!("{id} "));
         format!("{id}{}", headline(&self.name, self.anomalies.iter()))
     }
 

@@ -150,7 +150,7 @@ pub(crate) fn suspects(run: &Execution, is_issue: Matcher<'_>) -> Vec<Finding> {
 /// Returns whether an open finding of an execution is confirmed.
 fn confirmation(evidence: &Evidence, is_issue: Matcher<'_>) -> impl Fn(&Finding) -> bool {
     let first = suspects(&evidence.run, is_issue);
-    let second = evidence.rerun.as_ref().map(|it| suspects(it, is_issue)).unwrap_or_default();
+    let second = evidence.rerun.as_ref().map_or_default(|it| suspects(it, is_issue));
     move |finding| {
         finding.is_conclusive()
             || evidence.corroborated.as_ref().is_none_or(|it| it.contains(&finding.identity()))

@@ -26,7 +26,7 @@ pub(crate) struct RecordCounts {
 impl RecordCounts {
     pub(crate) fn of(verdict: &Verdict) -> Self {
         let ledger = verdict.ledger.clone().unwrap_or_default();
-        let claims = verdict.visibility.as_ref().map(|it| it.evidence).unwrap_or_default();
+        let claims = verdict.visibility.as_ref().map_or_default(|it| it.evidence);
         Self {
             acknowledged: ledger.acknowledged,
             exposed: ledger.exposed_to_faults,

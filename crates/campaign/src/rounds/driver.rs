@@ -374,7 +374,7 @@ pub(crate) fn round_seed(session: u64, number: u32) -> u64 {
 }
 
 fn faults_of(plan: &Plan) -> String {
-    plan.scenario.as_ref().map(|scenario| scenario.name.clone()).unwrap_or_default()
+    plan.scenario.as_ref().map_or_default(|scenario| scenario.name.clone())
 }
 
 /// Returns the result of all checkers but that of the lanes.

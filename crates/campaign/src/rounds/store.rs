@@ -30,7 +30,7 @@ pub(super) struct Store {
 /// Returns the file for `release`. Each shard has its own, so that shards can share a volume.
 pub(super) fn path(results: &Path, release: &str, shard: Option<Shard>) -> PathBuf {
     let name = file_stem(release);
-    let shard = shard.map(|shard| format!("-{}", shard.slug())).unwrap_or_default();
+    let shard = shard.map_or_default(|shard| format!("-{}", shard.slug()));
     results.join("experiments").join(format!("{name}{shard}.json"))
 }
 

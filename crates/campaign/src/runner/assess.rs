@@ -34,7 +34,7 @@ impl Assessed {
         self.assessment.inconclusive.extend(checks.map(|(id, it)| (id.clone(), it.clone())));
         for (id, check) in verdict.checks.iter().filter(|(_, it)| it.status == CheckStatus::Skipped)
         {
-            let reason = check.reason.as_ref().map(ToString::to_string).unwrap_or_default();
+            let reason = check.reason.as_ref().map_or_default(ToString::to_string);
             self.assessment.skipped.insert(id.clone(), reason);
         }
     }
@@ -133,7 +133,7 @@ pub(crate) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
 }
 
 fn with_similar(finding: Finding, release: &Release, known: Option<&KnownIssues>) -> Finding {
-    let similar = known.map(|issues| issues.similar(&finding, release)).unwrap_or_default();
+    let similar = known.map_or_default(|issues| issues.similar(&finding, release));
     Finding { similar, ..finding }
 }
 

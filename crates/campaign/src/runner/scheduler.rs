@@ -126,7 +126,7 @@ impl<T> Scheduler<T> {
 
     /// A run with a conclusive finding has failed whatever a rerun would show.
     fn needs_rerun(&self, task: &Task<T>) -> bool {
-        let suspects = task.original.as_ref().map(|it| self.suspects(it)).unwrap_or_default();
+        let suspects = task.original.as_ref().map_or_default(|it| self.suspects(it));
         !suspects.iter().any(Finding::is_conclusive)
             && suspects.iter().any(|it| !self.confirmations.is_trusted(&task.job.group, it))
     }

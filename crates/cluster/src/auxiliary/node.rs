@@ -205,10 +205,10 @@ fn read_tail(path: &Path) -> io::Result<String> {
 /// continue it, and the two halves could read as a record ID that was never printed.
 fn end_last_line(log: &Path) -> io::Result<()> {
     let mut file = OpenOptions::new().create(true).append(true).read(true).open(log)?;
-    let mut last = [b'\n'];
+    let mut last = *b"\n";
     if file.metadata()?.len() > 0 {
         file.seek(SeekFrom::End(-1))?;
         file.read_exact(&mut last)?;
     }
-    if last == [b'\n'] { Ok(()) } else { file.write_all(format!("{INCOMPLETE_LINE}\n").as_bytes()) }
+    if last == *b"\n" { Ok(()) } else { file.write_all(format!("{INCOMPLETE_LINE}\n").as_bytes()) }
 }

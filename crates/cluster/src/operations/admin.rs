@@ -121,7 +121,7 @@ pub async fn set_broker_config(
     (name, value): (&str, Option<&str>),
     timeout: Duration,
 ) -> Result<(), NotDone> {
-    let id = broker.map(|broker| id_of(broker.name).to_string()).unwrap_or_default();
+    let id = broker.map_or_default(|broker| id_of(broker.name).to_string());
     let request = &requests::set_broker_config(&id, name, value);
     // A broker validates its own configs before it forwards the request.
     until_accepted(broker.map_or(nodes, std::slice::from_ref), timeout, |node| async move {

@@ -114,7 +114,7 @@ fn fetch(metadata: &BTreeMap<Key, PartitionMetadata>, ends: &BTreeMap<Key, i64>)
 fn read_fetch(request: &FetchRequest, mut response: FetchResponse) -> BTreeMap<Key, FetchOffsets> {
     let names: BTreeMap<_, _> = request.topics.iter().map(|it| (it.topic_id, &it.topic)).collect();
     for topic in response.responses.iter_mut().filter(|it| !it.topic_id.is_nil()) {
-        topic.topic = names.get(&topic.topic_id).map(|it| (*it).clone()).unwrap_or_default();
+        topic.topic = names.get(&topic.topic_id).map_or_default(|it| (*it).clone());
     }
     fetched_partitions(&response)
         .filter(|(_, partition)| ResponseError::try_from_code(partition.error_code).is_none())

@@ -46,6 +46,6 @@ pub async fn applied_entries<T: DeserializeOwned>(
     node: &NodeSpec,
     from: Option<i64>,
 ) -> Result<T, WireError> {
-    let query = from.map(|index| format!("?from={index}")).unwrap_or_default();
+    let query = from.map_or_default(|index| format!("?from={index}"));
     admin_page(node, &format!("/v1/metadata-log{query}"), REQUEST_TIMEOUT).await
 }

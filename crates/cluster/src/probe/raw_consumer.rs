@@ -240,7 +240,7 @@ fn served(
                 high_watermark: data.high_watermark,
                 last_stable: data.last_stable_offset,
                 log_start: data.log_start_offset,
-                batches: data.records.as_deref().map(read_batches).unwrap_or_default(),
+                batches: data.records.as_deref().map_or_default(read_batches),
                 edges: Edges::default(),
             };
             Some((key, fetched))

@@ -83,7 +83,7 @@ fn dial(address: &str) {
     };
     let mut writer = stream.try_clone().expect("clone the socket");
     let mut responses = BufReader::new(stream).lines();
-    for number in 0.. {
+    for number in 0..u64::MAX {
         writeln!(writer, "{number}").expect("write to the connection");
         let response =
             responses.next().expect("the connection should stay open").expect("get a response");

@@ -66,7 +66,8 @@ fn message_rule(text: &str) -> Option<MessageRule> {
         ["requests", rest @ ..] | rest => (MessageSide::Requests, rest),
     };
     let [api, "from", from, "to", to, clauses @ ..] = rest else { return None };
-    let clause = |name| clauses.chunks_exact(2).find(|pair| pair[0] == name).map(|pair| pair[1]);
+    let clause =
+        |name| clauses.as_chunks::<2>().0.iter().find(|pair| pair[0] == name).map(|pair| pair[1]);
     let count = |name| clause(name)?.parse().ok();
     let action = match *verb {
         "hold" => MessageAction::Hold,

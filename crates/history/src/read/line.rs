@@ -180,7 +180,7 @@ fn ops(json: &Json, kind: Kind, function: &Function) -> Parsed<Vec<MicroOp>> {
 }
 
 fn micro_op(json: &Json, kind: Kind) -> Parsed<MicroOp> {
-    let items = json.as_array().map(Vec::as_slice).unwrap_or_default();
+    let items = json.as_array().map_or_default(Vec::as_slice);
     match (items, kind) {
         ([Json::String(name), Json::String(key), content], _) if name == "send" => {
             send(json, key, content, kind)
@@ -208,7 +208,7 @@ fn send(json: &Json, key: &str, content: &Json, kind: Kind) -> Parsed<MicroOp> {
     {
         return Ok(MicroOp::Send { key, value });
     }
-    let pair = content.as_array().map(Vec::as_slice).unwrap_or_default();
+    let pair = content.as_array().map_or_default(Vec::as_slice);
     let place = match (pair, kind) {
         (_, Kind::Invoke) => None,
         ([Json::Null, value], _) => value.as_i64().map(|value| (None, value)),

@@ -34,9 +34,9 @@ impl Bundle<'_> {
         page.title(&self.title());
         let known = self.page();
         let quote = |page: &mut Document, heading| {
-            page.markdown(&known.as_ref().map(|it| it.section(heading)).unwrap_or_default());
+            page.markdown(&known.as_ref().map_or_default(|it| it.section(heading)));
         };
-        page.markdown(&known.as_ref().map(Page::introduction).unwrap_or_default());
+        page.markdown(&known.as_ref().map_or_default(Page::introduction));
         page.section("defect");
         quote(&mut page, "Cause");
         self.add_diagnosis(&mut page);

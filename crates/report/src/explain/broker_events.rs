@@ -105,7 +105,7 @@ fn describe_rare(change: &Change) -> Option<String> {
         }
         Change::SegmentDamage { damage: Damage::NoSegment, .. } => "has no segment".to_owned(),
         Change::ClientComplaint(it) if it.symptom != ClientSymptom::OutOfRange => {
-            let error = it.error.as_ref().map(|error| format!(" {error}")).unwrap_or_default();
+            let error = it.error.as_ref().map_or_default(|error| format!(" {error}"));
             format!("client logs {} x{error}: {}", it.count, it.detail)
         }
         Change::SegmentDamage { offset, .. } => {

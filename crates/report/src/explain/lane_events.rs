@@ -95,7 +95,7 @@ fn describe_write(Write { request, outcome, broker, late, .. }: &Write) -> Strin
             format!("{} transaction {}", if *commit { "commits" } else { "aborts" }, txn.number)
         }
         Request::Group(GroupRequest::Commit { partition, value, txn, .. }) => {
-            let txn = txn.map(|it| format!(" in transaction {}", it.number)).unwrap_or_default();
+            let txn = txn.map_or_default(|it| format!(" in transaction {}", it.number));
             format!("commits offset {} for partition {partition}{txn}", value.offset)
         }
         Request::DeleteRecords { partition, before } => {

@@ -152,7 +152,7 @@ fn row(summary: &PartitionSummary) -> Vec<String> {
         (
             activity.early_deletions,
             "early deletion",
-            activity.deleted_before.map(|it| format!(" before offset {it}")).unwrap_or_default(),
+            activity.deleted_before.map_or_default(|it| format!(" before offset {it}")),
         ),
         (activity.elections, "election", String::new()),
         (activity.isr_shrinks, "ISR shrink", String::new()),

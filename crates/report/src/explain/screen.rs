@@ -44,7 +44,7 @@ impl Screenful<'_> {
         let Explanation { subject, timeline, .. } = self.main;
         let events = key_events(timeline, self.started_ns);
         let group = self.main_group();
-        let text = statement(self.main, &group.as_ref().map(brief_report).unwrap_or_default())
+        let text = statement(self.main, &group.as_ref().map_or_default(brief_report))
             + &timeline_table(subject, &events, timeline.len(), self.started_ns);
         let room = MAX_LINES.saturating_sub(other_lines + text.lines().count());
         text + &symptom_lines(&self.symptoms(group.as_ref()), room)
@@ -53,7 +53,7 @@ impl Screenful<'_> {
     /// Returns the subject's cause, with the ranges of its ancestors if the screen covers the run.
     fn main_group(&self) -> Option<CauseGroup<'_>> {
         let own = cause_groups(&self.main.subject.diagnoses).into_iter().next()?;
-        let all = self.others.map(|(_, diagnoses)| cause_groups(diagnoses)).unwrap_or_default();
+        let all = self.others.map_or_default(|(_, diagnoses)| cause_groups(diagnoses));
         all.into_iter().find(|it| it.lead == own.lead).or(Some(own))
     }
 
@@ -63,7 +63,7 @@ impl Screenful<'_> {
         let is_main = |it: &Diagnosis| main.is_some_and(|main| main.lead.cause == it.cause);
         let groups = cause_groups(diagnoses).into_iter();
         let causes = groups.filter(|it| it.lead.is_informative() && !is_main(it.lead)).map(|it| {
-            let more = it.further_ranges().map(|it| format!(", {it}")).unwrap_or_default();
+            let more = it.further_ranges().map_or_default(|it| format!(", {it}"));
             Symptom { name: format!("cause {}", it.lead.cause), detail: it.lead.extent() + &more }
         });
         // The main anomaly gets no line of its own, but other rules may have reported it too.

@@ -160,7 +160,7 @@ impl Resolver<'_> {
             (_, Some((partition, _)))
                 if first.lane.is_some() || (first.ids.is_some() && !first.facts.is_empty()) =>
             {
-                let text = example.map(|it| it.text.clone()).unwrap_or_default();
+                let text = example.map_or_default(|it| it.text.clone());
                 Subject { text, ..self.of_first_record(partition, first) }
             }
             (Some(example), _) => self.of_example(&first.anomaly, example),

@@ -34,7 +34,7 @@ pub fn page_of_run(
     let command = if verdict.valid == Validity::False { "explain" } else { "show" };
     let header = Header {
         title: test.as_ref().map_or_else(|| path.clone(), title),
-        facts: test.as_ref().map(facts).unwrap_or_default(),
+        facts: test.as_ref().map_or_default(facts),
         started_at,
         in_progress,
         command: format!("highwater {command} {path}"),

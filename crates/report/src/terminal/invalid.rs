@@ -37,7 +37,7 @@ pub(super) fn invalid_summary(
     let mut causes = cause_groups(diagnoses);
     causes.retain(|it| it.lead.is_informative());
     let cause = causes.first().map(|it| it.lead);
-    let of_cause = causes.first().map(brief_report).unwrap_or_default();
+    let of_cause = causes.first().map_or_default(brief_report);
     let mut anomalies: Vec<_> = verdict.anomalies.iter().collect();
     anomalies.sort_by_key(|(name, it)| rank(name, it));
     // The headline names the most severe class, so an anomaly of that class comes first.

@@ -47,7 +47,7 @@ pub(super) fn risky_state_rows(verdict: &Verdict, named: Named) -> String {
     }
     let count = format!("{} of {} reached", reached.len(), all.len());
     let list = |separator: &str, names: &[&String]| {
-        let first = names.first().map(|name| format!("{separator}{name}")).unwrap_or_default();
+        let first = names.first().map_or_default(|name| format!("{separator}{name}"));
         let rest = names.iter().skip(1).copied().cloned();
         list_row("risky states", [format!("{count}{first}")].into_iter().chain(rest))
     };

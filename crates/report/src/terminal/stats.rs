@@ -35,7 +35,7 @@ pub(super) fn operation_table(stats: &Stats, is_shown: fn(&str) -> bool) -> Stri
     let mut text = String::new();
     for (f, function) in stats.by_f.iter().filter(|(f, _)| is_shown(f)) {
         let outcomes = &function.outcomes;
-        let latency = function.latency.as_ref().map(quantiles).unwrap_or_default();
+        let latency = function.latency.as_ref().map_or_default(quantiles);
         let (ok, fail, info) = (outcomes.ok, outcomes.fail, outcomes.info);
         let _ = writeln!(text, "  {f:<12} {ok:>9} {fail:>9} {info:>9}{latency}");
     }
@@ -114,7 +114,7 @@ pub(super) fn fault_table(faults: &BTreeMap<String, Vec<&FaultWindow>>) -> Strin
             total(|it| it.outcomes.fail).to_string(),
             total(|it| it.outcomes.info).to_string(),
             windows.len().to_string(),
-            p99_ns.map(millis).unwrap_or_default(),
+            p99_ns.map_or_default(millis),
         ]);
     }
     let mut text = String::from("\n");

@@ -42,7 +42,7 @@ pub struct Features {
 impl Features {
     /// Returns the broker configs. The system adds those of tiered storage, which name its plugin.
     pub(super) fn broker_configs(self) -> BTreeMap<String, String> {
-        let mut configs = self.log_dirs.map(log_dir_configs).unwrap_or_default();
+        let mut configs = self.log_dirs.map_or_default(log_dir_configs);
         let mut set = |name: &str, value: String| configs.insert(name.to_owned(), value);
         if self.follower_reads {
             set("broker.rack", "rack-{{id}}".to_owned());

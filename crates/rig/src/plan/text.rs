@@ -65,7 +65,7 @@ fn timetable(program: &Program) -> String {
     rows.sort_by_key(|row| row.start);
     let mut text = "  from       to         fault\n".to_owned();
     for Row { start, end, what } in rows {
-        let end = end.map(seconds).unwrap_or_default();
+        let end = end.map_or_default(seconds);
         let _ = writeln!(text, "  {:<10} {end:<10} {what}", seconds(start));
     }
     text

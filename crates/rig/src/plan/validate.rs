@@ -287,7 +287,7 @@ fn check_targets(
             {
                 return Err(Failure::usage(format!(
                     "fault target {target}: this run has no partition `{key}`; its first is `{}`",
-                    keys.first().map(ToString::to_string).unwrap_or_default()
+                    keys.first().map_or_default(ToString::to_string)
                 )));
             }
             NodeTarget::Nodes(named) => {

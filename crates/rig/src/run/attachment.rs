@@ -73,7 +73,7 @@ impl Attachment {
             MIN_CONNECT_TIMEOUT.max(Duration::from_millis(plan.cluster.ready_limit_ms / 5));
         let external::Brokers { cluster_id, nodes, apis, .. } =
             external::discover(bootstrap, timeout).await?;
-        compatibility::check_client(&plan.client, security::current(), &nodes)?;
+        compatibility::check_client(&plan.client, security::current())?;
         compatibility::check_plan(&apis, plan)?;
         if source == TopicSource::Created {
             compatibility::require(&apis, Feature::TopicCreation, "use --existing-topics")?;

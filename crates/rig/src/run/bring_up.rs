@@ -439,7 +439,7 @@ pub fn run_id(dir: &Path) -> String {
     let text = dir.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     let name: String =
         text.chars().filter(char::is_ascii_alphanumeric).take(MAX_ID_CHARS).collect();
-    let hash = format!("{:x}", Sha256::digest(dir.as_os_str().as_encoded_bytes()));
+    let hash = hex::encode(Sha256::digest(dir.as_os_str().as_encoded_bytes()));
     format!("{name}-{hash:.8}")
 }
 

@@ -11,6 +11,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use cluster::kafka::cache_dir;
+use digest_io::IoWrapper;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -21,13 +22,13 @@ const MIN_CACHED_BYTES: u64 = 8 << 20;
 
 /// Returns the SHA-256 of the concatenated files, or `None` if there are none.
 pub(super) fn hash(files: &[PathBuf]) -> Result<Option<String>, Failure> {
-    let mut hash = Sha256::new();
+    let mut hash = IoWrapper(Sha256::new());
     for path in files {
         File::open(path).and_then(|mut file| io::copy(&mut file, &mut hash)).map_err(|error| {
             Failure::unavailable(format!("cannot read {}: {error}", path.display()))
         })?;
     }
-    Ok((!files.is_empty()).then(|| format!("{:x}", hash.finalize())))
+    Ok((!files.is_empty()).then(|| hex::encode(hash.0.finalize())))
 }
 
 /// A directory with one entry per list of files.
@@ -84,7 +85,7 @@ impl BuildHashes {
         let name = files.iter().fold(Sha256::new(), |name, path| {
             name.chain_update(path.as_os_str().as_encoded_bytes())
         });
-        let path = self.0.join(format!("{:x}.json", name.finalize()));
+        let path = self.0.join(format!("{}.json", hex::encode(name.finalize())));
         let is_large = stamps.iter().map(|stamp| stamp.bytes).sum::<u64>() >= MIN_CACHED_BYTES;
         if let Some(entry) = Entry::read(&path).filter(|it| is_large && it.files == stamps) {
             return Ok(Some(entry.sha256));

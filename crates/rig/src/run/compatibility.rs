@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use checkers::LIBRDKAFKA_FEATURE;
-use cluster::NodeSpec;
 use cluster::external::{Feature, SupportedApis};
 use cluster::security::Security;
 use history::LEADER_PROBES;
@@ -135,22 +134,9 @@ pub(super) fn require(apis: &SupportedApis, feature: Feature, remedy: &str) -> R
 }
 
 /// Fails if the workload's clients could not connect, although the probes can.
-pub(super) fn check_client(
-    client: &ClientChoice,
-    security: &Security,
-    nodes: &[NodeSpec],
-) -> Result<(), Failure> {
-    let is_built_in = *client == ClientChoice::Librdkafka;
-    if security.uses_tokens() && !is_built_in {
+pub(super) fn check_client(client: &ClientChoice, security: &Security) -> Result<(), Failure> {
+    if security.uses_tokens() && *client != ClientChoice::Librdkafka {
         return Err(Failure::usage("--client: only the built-in librdkafka supports OAUTHBEARER"));
-    }
-    // librdkafka 2.12 compares a bootstrap address with the certificate including its brackets.
-    let is_ipv6 = |node: &NodeSpec| node.client_endpoint().starts_with('[');
-    if is_built_in && security.verifies_host() && nodes.iter().all(is_ipv6) {
-        return Err(Failure::usage(
-            "librdkafka cannot verify a certificate for an IPv6 address; advertise host names, use \
-             --client java, or leave ssl.endpoint.identification.algorithm empty",
-        ));
     }
     Ok(())
 }

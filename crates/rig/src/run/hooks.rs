@@ -46,7 +46,7 @@ impl HookSource {
         let text = written_text(path)?;
         let file = toml::from_str(&text).map_err(|error| {
             let (line, message) = describe(&text, &error);
-            let line = line.map(|line| format!(":{line}")).unwrap_or_default();
+            let line = line.map_or_default(|line| format!(":{line}"));
             Failure::bad_data(format!("{}{line}: {}", path.display(), without_value(&message)))
         })?;
         let path = fs::canonicalize(path).map_err(|_| {
@@ -86,7 +86,7 @@ impl HookSource {
         let existing = plan.cluster.existing.clone().unwrap_or_default();
         let service = Service {
             brokers: existing.brokers.into_values().collect(),
-            controllers: self.project().map(|it| it.controllers()).unwrap_or_default(),
+            controllers: self.project().map_or_default(|it| it.controllers()),
             security_protocol: existing.security_protocol,
             recovery_limit_ms: plan.recovery_limit_ms,
         };

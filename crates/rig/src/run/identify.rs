@@ -71,7 +71,7 @@ impl Build {
             exact.version = version;
         }
         // An upgrade has two builds, and so no single commit or copy.
-        let single = Some(&prepared.installation).filter(|_| plan.upgrade.is_none());
+        let single = plan.upgrade.is_none().then_some(&prepared.installation);
         Ok(Self {
             version: exact.label(),
             sha256,
@@ -79,7 +79,7 @@ impl Build {
             commit: single.and_then(|it| it.commit()),
             label: plan.build_label.clone(),
             files,
-            files_to_copy: single.map(|it| it.files_to_copy()).unwrap_or_default(),
+            files_to_copy: single.map_or_default(|it| it.files_to_copy()),
         })
     }
 }

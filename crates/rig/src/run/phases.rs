@@ -514,7 +514,7 @@ impl Run<'_> {
     }
 
     fn assignment(&self) -> Assignment {
-        self.attachment.as_deref().map(Attachment::assignment).unwrap_or_default()
+        self.attachment.as_deref().map_or_default(Attachment::assignment)
     }
 
     async fn run_program(

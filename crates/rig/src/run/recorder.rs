@@ -110,7 +110,7 @@ impl Recorder {
 
     /// Returns the risky states in the events that have been tracked and written.
     pub(crate) fn reached(&self) -> BTreeSet<RiskyState> {
-        self.queue.risky_states().as_ref().map(RiskyStateTracker::reached).unwrap_or_default()
+        self.queue.risky_states().as_ref().map_or_default(RiskyStateTracker::reached)
     }
 
     /// Returns the write error, such as a full disk, if events are being lost.

@@ -26,7 +26,7 @@ impl Scenario {
         let expected = steps.map(|it| it.expected.clone()).filter(|it| *it != Expectation::Valid);
         let mut scenario = Self {
             name: steps.map_or(&plan.name, |steps| &steps.name).clone(),
-            steps: steps.map(|steps| steps.steps.clone()).unwrap_or_default(),
+            steps: steps.map_or_default(|steps| steps.steps.clone()),
             cluster: ClusterShape {
                 brokers: cluster.brokers,
                 controllers: cluster.controllers,

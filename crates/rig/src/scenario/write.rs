@@ -24,7 +24,7 @@ impl Scenario {
         // its keys.
         let header = REQUIRED.map(|key| Table::from_iter(table.remove_entry(key)).to_string());
         remove_defaults(&mut table, &to_table(&Self::default())?);
-        let lanes = table.remove("lane").as_ref().map(super::lanes::to_toml).unwrap_or_default();
+        let lanes = table.remove("lane").as_ref().map_or_default(super::lanes::to_toml);
         Ok(format!("{}\n{table}{lanes}", header.concat()))
     }
 }

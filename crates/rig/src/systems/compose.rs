@@ -102,7 +102,7 @@ fn open(path: &Path) -> Result<Original, Failure> {
 impl Loaded {
     fn new(name: &'static str, original: Original) -> Self {
         let nodes = &original.layout.nodes;
-        let image = nodes.first().map(|it| original.image(&it.service).0).unwrap_or_default();
+        let image = nodes.first().map_or_default(|it| original.image(&it.service).0);
         let volatile = nodes.iter().find_map(|it| it.volatile_data.as_ref());
         Self {
             name,
@@ -263,7 +263,7 @@ impl System for Copied {
     }
 
     fn settings(&self, node: &NodeSpec, _: &[NodeSpec]) -> BTreeMap<String, String> {
-        self.0.original.layout.node(node.name).map(|it| it.configs.clone()).unwrap_or_default()
+        self.0.original.layout.node(node.name).map_or_default(|it| it.configs.clone())
     }
 
     fn other_configs(&self, _: &NodeSpec, _: &[NodeSpec]) -> Vec<(String, String)> {

@@ -260,7 +260,7 @@ impl Installation for Installed {
 
     fn files_to_copy(&self) -> Vec<(PathBuf, PathBuf)> {
         let build = self.build.as_ref().filter(|_| self.has_host_jars);
-        build.map(KafkaBuild::files_to_copy).unwrap_or_default()
+        build.map_or_default(KafkaBuild::files_to_copy)
     }
 
     fn versions(&self) -> BTreeMap<String, String> {

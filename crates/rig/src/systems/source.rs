@@ -13,7 +13,7 @@ use crate::process::text_file;
 pub(super) enum SourceError {
     #[error("cannot read {}: {source}", path.display())]
     Read { path: PathBuf, source: io::Error },
-    #[error("{}{}: {reason}", path.display(), line.map(|line| format!(":{line}")).unwrap_or_default())]
+    #[error("{}{}: {reason}", path.display(), line.map_or_default(|line| format!(":{line}")))]
     Invalid { path: PathBuf, line: Option<usize>, reason: String },
 }
 

@@ -134,11 +134,6 @@ impl Security {
         tokens.get().await.map(drop)
     }
 
-    /// Returns true if the broker's certificate must be valid for its host.
-    pub fn verifies_host(&self) -> bool {
-        self.tls.as_ref().is_some_and(Tls::verifies_host)
-    }
-
     fn tokens(&self) -> Option<&TokenCache> {
         self.sasl.as_ref()?.tokens()
     }

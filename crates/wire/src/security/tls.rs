@@ -115,7 +115,7 @@ impl Tls {
         Err(io::Error::new(kind, format!("TLS handshake failed: {reason}")))
     }
 
-    pub(super) fn verifies_host(&self) -> bool {
+    fn verifies_host(&self) -> bool {
         self.verification == Verification::ChainAndHost
     }
 

@@ -9,7 +9,7 @@ use super::secrets::Secret;
 
 /// The lifetime of a token that states none. MSK's IAM tokens last 15 minutes.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(300);
-const MAX_LIFETIME: Duration = Duration::from_secs(86_400);
+const MAX_LIFETIME: Duration = Duration::from_hours(24);
 const MAX_ERROR_CODE_LENGTH: usize = 40;
 
 /// A token for SASL OAUTHBEARER.
@@ -71,7 +71,7 @@ pub(crate) fn oauth_error_code(json: &[u8], field: &str) -> String {
     let code = json[field].as_str().filter(|code| {
         code.len() <= MAX_ERROR_CODE_LENGTH && code.chars().all(|c| matches!(c, 'a'..='z' | '_'))
     });
-    code.map(|code| format!(" ({code})")).unwrap_or_default()
+    code.map_or_default(|code| format!(" ({code})"))
 }
 
 #[cfg(test)]

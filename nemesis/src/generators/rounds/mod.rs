@@ -137,7 +137,7 @@ impl Round {
 
     /// Removes the faults of episode `index`. Its phases and stages keep their numbers.
     pub fn omit_episode(&mut self, index: usize) {
-        let stages = self.episodes.get(index).map(|it| it.stages.clone()).unwrap_or_default();
+        let stages = self.episodes.get(index).map_or_default(|it| it.stages.clone());
         for stage in &mut self.stages[stages] {
             let phases = stage.tracks.iter().flatten().filter_map(|step| step.action.lane_phase());
             *stage = Stage::of(phases.map(|it| Action::Lanes(it, Duration::ZERO).into()).collect());

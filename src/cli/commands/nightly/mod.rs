@@ -118,7 +118,7 @@ fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
         done,
         jobs: args.jobs.map_or(default_jobs(SystemKind::Highwater), usize::from),
         scratch: args.scratch.clone(),
-        follow_up: follow_ups.as_ref().map(|_| plan.time_in(args.budget)).unwrap_or_default(),
+        follow_up: follow_ups.as_ref().map_or_default(|_| plan.time_in(args.budget)),
     };
     if args.dry_run {
         let (format, is_verbose) = (args.output.format, args.output.verbose > 0);

@@ -272,7 +272,7 @@ fn result_lines(
     };
     // A slice of a run without steps has its own.
     let before = before.filter(|it| *it >= step_count(&found.scenario));
-    let before = before.map(|it| format!(" of the {it} that were recorded")).unwrap_or_default();
+    let before = before.map_or_default(|it| format!(" of the {it} that were recorded"));
     let mut lines =
         vec![format!("{}{before}{lane}. {ending}", counted(step_count(&found.scenario), "step"))];
     lines.push(

@@ -96,7 +96,7 @@ impl Client {
             request.max_wait_ms = MAX_WAIT_MS;
         }
         let data = fetch_partition(&address, &request).await?.ok_or(OMITTED)?;
-        cursor.leader = Some(address).filter(|_| data.error_code == 0);
+        cursor.leader = (data.error_code == 0).then_some(address);
         Ok((data, from))
     }
 

@@ -109,7 +109,7 @@ impl Client {
             }
             None => (-1, TimestampType::CreateTime),
         };
-        let headers = record.headers.map(Headers::into_pairs).unwrap_or_default();
+        let headers = record.headers.map_or_default(Headers::into_pairs);
         let read = ReadRecord {
             offset,
             key: record.key.as_deref().map(str::as_bytes),

@@ -195,7 +195,7 @@ impl Session {
         let mut lines = lines(stdout).filter(|line| !line.trim_ascii().is_empty());
         let failure = lines.find_map(|line| self.dispatch(&line).err()).unwrap_or_else(|| {
             let process = self.state().process.take();
-            Failure::Exited(process.map(Process::wait).unwrap_or_default())
+            Failure::Exited(process.map_or_default(Process::wait))
         });
         self.fail(&failure);
     }

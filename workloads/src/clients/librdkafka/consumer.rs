@@ -98,7 +98,7 @@ impl Client {
             offset,
             key: message.key(),
             value: message.payload(),
-            headers: message.headers().map(read_headers).unwrap_or_default(),
+            headers: message.headers().map_or_default(read_headers),
             time_ms,
             timestamp_type,
         };

@@ -267,7 +267,8 @@ mod tests {
     use super::*;
 
     /// Codes that the workloads' calls cannot return: success, range markers, and errors of offset
-    /// files, plugins, and the admin, election and token APIs.
+    /// files, plugins, pattern subscriptions, and the admin, election, token, quorum, share and
+    /// streams APIs.
     const NOT_MET: &[&str] = &[
         "begin",
         "end",
@@ -307,6 +308,22 @@ mod tests {
         "principal-deserialization-failure",
         "unknown-subscription-id",
         "telemetry-too-large",
+        "mismatched-endpoint-type",
+        "unsupported-endpoint-type",
+        "unknown-controller-id",
+        "invalid-registration",
+        "invalid-record-state",
+        "share-session-not-found",
+        "invalid-share-session-epoch",
+        "fenced-state-epoch",
+        "invalid-voter-key",
+        "duplicate-voter",
+        "voter-not-found",
+        "invalid-regular-expression",
+        "streams-invalid-topology",
+        "streams-invalid-topology-epoch",
+        "streams-topology-fenced",
+        "share-session-limit-reached",
     ];
 
     fn every_code() -> Vec<Code> {

@@ -200,7 +200,7 @@ impl Generator {
                 let (setting, value) = self.setting();
                 // Set, delete, append, subtract.
                 let operation = self.pick(&[0, 0, 0, 1, 2, 3]);
-                let value = Some(value).filter(|_| operation != 1);
+                let value = (operation != 1).then_some(value);
                 let (topic, only_validate) = (self.topic(), self.one_in(4));
                 TopicStep::ChangeSetting { topic, setting, operation, value, only_validate }
             }
@@ -298,7 +298,7 @@ impl Generator {
             4 => GroupStep::Heartbeat { group, member, late_by },
             5..=8 => GroupStep::Commit {
                 group,
-                member: Some(member).filter(|_| !self.one_in(3)),
+                member: (!self.one_in(3)).then_some(member),
                 late_by,
                 topic: self.topic(),
                 offset: self.pick(&[0, 5, 7, -1]),

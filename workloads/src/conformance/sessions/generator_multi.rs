@@ -82,7 +82,7 @@ impl Generator {
                 self.setting()
             };
             let operation = self.pick(&[0, 0, 0, 1, 2]);
-            (setting, operation, Some(value).filter(|_| operation != 1))
+            (setting, operation, (operation != 1).then_some(value))
         };
         (0..count).map(change).collect()
     }
@@ -120,7 +120,7 @@ impl Generator {
                 TopicsStep::ListPartitions {
                     topics: self.names(),
                     page: self.pick(&[1, 2, 3, 100]),
-                    from: Some(from).filter(|_| self.one_in(2)),
+                    from: self.one_in(2).then_some(from),
                 }
             }
             9..=11 => {

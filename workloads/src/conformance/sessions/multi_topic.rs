@@ -235,7 +235,7 @@ impl Player<'_> {
         });
         let requested = if ids.is_empty() { by_name.collect::<Vec<_>>() } else { by_id.collect() };
         let request = MetadataRequest::default()
-            .with_topics(Some(requested).filter(|_| !topics.is_empty()))
+            .with_topics((!topics.is_empty()).then_some(requested))
             .with_allow_auto_topic_creation(false);
         let versions = if ids.is_empty() { versions::METADATA } else { METADATA_BY_ID };
         let brokers: Vec<i32> = self.attempt.brokers(STEP).await?.into_keys().collect();

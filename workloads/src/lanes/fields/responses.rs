@@ -54,7 +54,7 @@ structs! {
     }
     delete_groups_response {
         DeleteGroupsResponse: throttle_time_ms results;
-        DeletableGroupResult: group_id error_code;
+        DeletableGroupResult: group_id error_code error_message;
     }
     delete_records_response {
         DeleteRecordsResponse: throttle_time_ms topics;
@@ -209,6 +209,6 @@ structs! {
     txn_offset_commit_response {
         TxnOffsetCommitResponse: throttle_time_ms topics;
         TxnOffsetCommitResponsePartition: partition_index error_code;
-        TxnOffsetCommitResponseTopic: name partitions;
+        TxnOffsetCommitResponseTopic: name topic_id partitions;
     }
 }

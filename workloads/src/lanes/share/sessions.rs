@@ -17,7 +17,6 @@ use kafka_protocol::messages::share_fetch_request::{
 };
 use kafka_protocol::messages::share_fetch_response::PartitionData;
 use kafka_protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest, fetch_response};
-use wire::ShareFetchV2;
 use wire::requests::Target;
 use wire::{Connection, WireError, check_code};
 
@@ -254,8 +253,9 @@ impl Lane {
             (request.max_bytes, request.max_records) = (limits.bytes, limits.records);
             request.batch_size = limits.batch;
         }
-        let request = ShareFetchV2 { request, is_strict: limits.strict, is_renewal };
-        let response = send(&mut session.connection, ShareFetchV2::VERSIONS, &request).await?;
+        // Mode 1 is `record_limit` (KIP-1206).
+        (request.share_acquire_mode, request.is_renew_ack) = (limits.strict.into(), is_renewal);
+        let response = send(&mut session.connection, 2..=2, &request).await?;
         check_code("ShareFetch", response.error_code)?;
         let lock_ms = response.acquisition_lock_timeout_ms.try_into().unwrap_or(0);
         self.share.max_lock = self.share.max_lock.max(Duration::from_millis(lock_ms));

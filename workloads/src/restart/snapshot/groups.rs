@@ -33,7 +33,7 @@ pub(super) async fn collect(
         let mut offsets = BTreeMap::new();
         for topic in &response.topics {
             for entry in &topic.partitions {
-                let note = entry.metadata.as_ref().map(ToString::to_string).unwrap_or_default();
+                let note = entry.metadata.as_ref().map_or_default(ToString::to_string);
                 let partition = format!("{}-{}", topic.name.0, entry.partition_index);
                 offsets.insert(partition, (entry.committed_offset, note));
             }

@@ -240,7 +240,7 @@ async fn read(
     connection: &mut Connection,
     logs: &mut BTreeMap<TopicPartition, Log>,
 ) -> Result<(), WireError> {
-    for (_, log) in logs.iter_mut() {
+    for log in logs.values_mut() {
         log.read_to = log.start;
     }
     let oldest_ms = now_ms() - OLD_MS;

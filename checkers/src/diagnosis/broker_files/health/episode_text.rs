@@ -35,7 +35,7 @@ pub(super) fn describe(first: &BrokerEvent, complaint: &Complaint, times: &str) 
             number.map_or("A replica".to_owned(), |id| format!("n{id}")),
             first.partition.as_ref()?,
             if times.is_empty() { String::new() } else { format!(",{times}") },
-            meaning.as_ref().map(|it| format!(": {it}")).unwrap_or_default()
+            meaning.as_ref().map_or_default(|it| format!(": {it}"))
         ),
         Symptom::TopicRequested => {
             format!("Topic {} was requested{times} and not created in that time{effect}", name?)
@@ -57,7 +57,7 @@ pub(super) fn describe(first: &BrokerEvent, complaint: &Complaint, times: &str) 
                 Some(end @ 1..) => format!(", with records up to offset {end}"),
                 _ => String::new(),
             },
-            meaning.as_ref().map(|it| format!(", because {it}")).unwrap_or_default()
+            meaning.as_ref().map_or_default(|it| format!(", because {it}"))
         ),
         _ => return None,
     })

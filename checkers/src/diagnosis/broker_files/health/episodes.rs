@@ -445,7 +445,7 @@ impl<'a> Episode<'a> {
                 generation.unwrap_or_default()
             );
         }
-        let partition = first.partition.as_ref().map(|it| format!(" {it}")).unwrap_or_default();
+        let partition = first.partition.as_ref().map_or_default(|it| format!(" {it}"));
         let object = match (condition, self.complaint.and_then(|it| it.number)) {
             (Condition::PeerUnreachable, Some(id @ 0..)) => format!(" n{id}"),
             (Condition::PeerUnreachable, _) => " another node".to_owned(),

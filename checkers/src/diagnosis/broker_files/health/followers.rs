@@ -118,7 +118,7 @@ impl<'a> Failure<'a> {
             "{} stopped fetching {}{rest}{}",
             subject(&first.node),
             first.partition.as_deref()?,
-            self.error.map(|it| format!(": {}", it.text())).unwrap_or_default()
+            self.error.map_or_default(|it| format!(": {}", it.text()))
         );
         (is_stuck || self.error.is_some())
             .then(|| span.period(Condition::FollowerStuck, Severity::Degraded, &text))

@@ -491,7 +491,7 @@ impl<'a, 'b> Fold<'a, 'b> {
         if let (Some(id), None, Some(period)) = (lost.next(), lost.next(), self.periods.last_mut())
         {
             let is_explained = self.nodes.absence_at(&format!("n{id}"), span.first).is_some();
-            period.departed = Some(*id).filter(|_| is_alarm && !is_explained);
+            period.departed = (is_alarm && !is_explained).then_some(*id);
         }
     }
 }
@@ -508,6 +508,6 @@ impl<'a> Shortfall<'a> {
 
     fn isr(&self) -> String {
         let describe = |isr| format!(" (smallest ISR {})", node_list(isr));
-        self.smallest.map(describe).unwrap_or_default()
+        self.smallest.map_or_default(describe)
     }
 }

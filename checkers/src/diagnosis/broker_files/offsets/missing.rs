@@ -69,9 +69,9 @@ pub(in crate::diagnosis) fn missing(
                     } else {
                         "is not among the files"
                     },
-                    start
-                        .map(|it| format!(" With acks=1, records from offset {it} may be lost."))
-                        .unwrap_or_default()
+                    start.map_or_default(|it| format!(
+                        " With acks=1, records from offset {it} may be lost."
+                    ))
                 );
                 found.push(Missing { has_failure: has_left, ..new(Some(node), start, text) });
             }

@@ -85,7 +85,7 @@ impl<'a> Context<'a> {
         };
         let ranked = self.periods.iter().filter_map(|it| Some((rank(it)?, it)));
         let (_, period) = ranked.min_by_key(|it| it.0)?;
-        let source = period.source.as_ref().map(|it| format!(" ({it})")).unwrap_or_default();
+        let source = period.source.as_ref().map_or_default(|it| format!(" ({it})"));
         Some(format!("{}{source}.", period.summary.trim_end_matches('.')))
     }
 }

@@ -51,7 +51,7 @@ fn event(finding: &ClientFinding, episodes: &[Episode]) -> String {
     };
     let names = listed(partitions, "partition");
     let place = |word| if names.is_empty() { String::new() } else { format!(" {word} {names}") };
-    let error = finding.error.as_ref().map(|it| format!(" with {it}")).unwrap_or_default();
+    let error = finding.error.as_ref().map_or_default(|it| format!(" with {it}"));
     let (to, of) = (place("to"), place("of"));
     let record = match (finding.offset.zip(event.value.partition.as_ref()), count) {
         (Some((offset, partition)), 1) => format!("the record {partition}@{offset}"),

@@ -68,7 +68,7 @@ impl<'a> Run<'a> {
     }
 
     fn idle_time(&self) -> String {
-        self.fates.seen.waits.last().map(|(_, settled)| idle_time(settled)).unwrap_or_default()
+        self.fates.seen.waits.last().map_or_default(|(_, settled)| idle_time(settled))
     }
 
     fn stopped(&self, range: &Range<'_>) -> Conclusion {
@@ -95,7 +95,7 @@ impl<'a> Run<'a> {
 
     fn unexplained(&self, range: &Range<'_>) -> Conclusion {
         let (seen, records) = (&self.fates.seen, range.describe());
-        let place = lacking_output(seen, range).map(|it| format!(" in {it}")).unwrap_or_default();
+        let place = lacking_output(seen, range).map_or_default(|it| format!(" in {it}"));
         Conclusion::unexplained(if seen.declaration.mode == Mode::Source {
             format!(
                 "{} reported {records}, but there is no output{place}. No fault explains it.",

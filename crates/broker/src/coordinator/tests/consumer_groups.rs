@@ -77,7 +77,7 @@ async fn g7_offset_requests_require_the_current_member_epoch() {
         let request = TxnOffsetCommitRequest::default()
             .with_group_id(group_id())
             .with_member_id(text(member))
-            .with_generation_id(epoch);
+            .with_generation_id_or_member_epoch(epoch);
         let checked = coordinator.with_shard("g", |_, shard| check_member(shard, &request, &[]));
         assert_eq!(checked.err(), of_transaction);
     }

@@ -18,7 +18,7 @@ async fn t16_only_current_members_and_anonymous_producers_commit_offsets() {
         let request = TxnOffsetCommitRequest::default()
             .with_group_id(GroupId(text("g")))
             .with_member_id(text(member))
-            .with_generation_id(generation);
+            .with_generation_id_or_member_epoch(generation);
         coordinator.with_shard("g", |_, shard| check_member(shard, &request, &[]))
     };
     let (member, generation) = (joined.member_id.as_str(), joined.generation_id);

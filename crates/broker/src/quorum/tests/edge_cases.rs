@@ -1,7 +1,8 @@
 //! Edge cases of the metadata quorum and the active controller.
 
 use openraft::storage::RaftStateMachine as _;
-use openraft::{CommittedLeaderId, EntryPayload, RaftSnapshotBuilder as _};
+use openraft::type_config::alias::EntryPayloadOf;
+use openraft::{EntryPayload, RaftSnapshotBuilder as _};
 use replication::metadata::settings::Defaults;
 
 use super::super::types::{Proposal, RaftEntry};
@@ -62,9 +63,10 @@ async fn isolated_controller_reports_unknown_outcome() {
     assert_eq!(decides_alone().await, Err(DecisionError::Unknown));
 }
 
-/// An entry of term 1.
-fn entry(index: u64, payload: EntryPayload<Types>) -> RaftEntry {
-    RaftEntry { log_id: LogId::new(CommittedLeaderId::new(1, 1), index), payload }
+/// Applies an entry of term 1.
+async fn apply(machine: &mut Machine, index: u64, payload: EntryPayloadOf<Types>) {
+    let entry = RaftEntry { log_id: log_id(1, index), payload };
+    machine.apply(futures_util::stream::iter([Ok((entry, None))])).await.unwrap();
 }
 
 /// Takes snapshots at indexes 9 and 10, reopens, and returns the applied index.
@@ -72,7 +74,7 @@ async fn begins_with() -> Option<u64> {
     let dir = tempfile::tempdir().unwrap();
     let mut machine = Machine::open(dir.path()).unwrap();
     for index in [9, 10] {
-        machine.apply([entry(index, EntryPayload::Blank)]).await.unwrap();
+        apply(&mut machine, index, EntryPayload::Blank).await;
         machine.build_snapshot().await.unwrap();
     }
     let (applied, _) = Machine::open(dir.path()).unwrap().applied_state().await.unwrap();
@@ -115,7 +117,7 @@ async fn next_id_after_a_snapshot() -> i64 {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let [mut leader, mut follower] = dirs.each_ref().map(|dir| Machine::open(dir.path()).unwrap());
     let proposal = Proposal { term: 1, entry: ids_to(1_000) };
-    leader.apply([entry(1, EntryPayload::Normal(proposal))]).await.unwrap();
+    apply(&mut leader, 1, EntryPayload::Normal(proposal)).await;
     let built = leader.build_snapshot().await.unwrap();
     follower.install_snapshot(&built.meta, built.snapshot).await.unwrap();
     follower.watch().borrow().state.0.next_producer_id()

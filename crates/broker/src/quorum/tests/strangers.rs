@@ -128,3 +128,12 @@ async fn node_does_not_start_with_other_voters_than_its_log_has() {
         assert!(error.contains("[1, 2, 3], but the cluster was formed with [1]"), "{error}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn sole_voter_keeps_leading_without_its_observer() {
+    let cluster = Cluster::with_observer().await;
+    let leader = cluster.leader(None).await;
+    cluster.close(OBSERVER).await;
+    sleep(ELECTION * 5).await;
+    assert_eq!(cluster.leaders(), [leader]);
+}

@@ -222,6 +222,7 @@ pub(in crate::server) static BROKER_HEARTBEAT: ServedApi = ServedApi::by_control
         boolean("want_fence"),
         boolean("want_shut_down"),
         uuids("offline_log_dirs").since(1).tagged(0),
+        uuids("cordoned_log_dirs").since(2).nullable().tagged(1),
     ]),
     handled_by!(heartbeat),
 );

@@ -113,7 +113,7 @@ async fn respond(
     if !is_settled(targets.iter_mut().map(FetchTarget::inspect)) {
         let unpark = |slots| {
             let first = request.topics.len();
-            request.topics.extend(used.as_ref().map(|it| it.topics(slots)).unwrap_or_default());
+            request.topics.extend(used.as_ref().map_or_default(|it| it.topics(slots)));
             targets_of((&request, version), first, used.as_deref(), services)
         };
         tokio::select! {

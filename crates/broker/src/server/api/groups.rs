@@ -39,7 +39,8 @@ pub(in crate::server) static OFFSET_COMMIT: ServedApi = ServedApi::by_brokers(
         string("group_instance_id").since(7).nullable(),
         int64("retention_time_ms").until(4),
         array("topics").of::<offset_commit_request::OffsetCommitRequestTopic>(&[
-            string("name"),
+            string("name").until(9),
+            uuid("topic_id").since(10),
             array("partitions").of::<offset_commit_request::OffsetCommitRequestPartition>(&[
                 int32("partition_index"),
                 int64("committed_offset"),
@@ -67,7 +68,8 @@ pub(in crate::server) static OFFSET_FETCH: ServedApi = ServedApi::by_brokers(
             string("member_id").since(9).nullable(),
             int32("member_epoch").since(9),
             array("topics").nullable().of::<offset_fetch_request::OffsetFetchRequestTopics>(&[
-                string("name").key(),
+                string("name").until(9).key(),
+                uuid("topic_id").since(10).key(),
                 int32s("partition_indexes").distinct(),
             ]),
         ]),

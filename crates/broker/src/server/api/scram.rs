@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hmac::digest::InvalidLength;
-use hmac::digest::core_api::BlockSizeUser;
-use hmac::{Mac as _, SimpleHmac};
+use hmac::digest::common::BlockSizeUser;
+use hmac::{KeyInit as _, Mac as _, SimpleHmac};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;

@@ -263,7 +263,7 @@ async fn delete_topics(
             let Some(id) = found else {
                 return ControllerResult::nothing(Err(ResponseError::UnknownTopicOrPartition));
             };
-            let topic_name = image.topic(id).map(|topic| topic.name.clone()).unwrap_or_default();
+            let topic_name = image.topic(id).map_or_default(|topic| topic.name.clone());
             match topics::delete(deciding.cluster, id) {
                 Ok(record) => {
                     ControllerResult { records: vec![record], answer: Ok((id, topic_name)) }

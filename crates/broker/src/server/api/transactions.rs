@@ -40,7 +40,9 @@ use crate::transactions::state::{Partitions, Protocol};
 use crate::transactions::{
     DECIDED_AT_TAG, TransactionServices, requested_partitions, tagged_topic_id,
 };
-use crate::wire::field::{Field, Request, array, boolean, int16, int32, int32s, int64, string};
+use crate::wire::field::{
+    Field, Request, array, boolean, int8, int16, int32, int32s, int64, string, uuid,
+};
 
 /// First version of AddPartitionsToTxn, AddOffsetsToTxn and EndTxn with `PRODUCER_FENCED`.
 const FIRST_WITH_PRODUCER_FENCED: i16 = 2;
@@ -230,6 +232,7 @@ pub(in crate::server) static WRITE_TXN_MARKERS: ServedApi = ServedApi::by_broker
             int32s("partition_indexes").distinct(),
         ]),
         int32("coordinator_epoch"),
+        int8("transaction_version").since(2),
     ])]),
     handled_by!(write_markers),
 );
@@ -295,11 +298,12 @@ pub(in crate::server) static TXN_OFFSET_COMMIT: ServedApi = ServedApi::by_broker
         string("group_id"),
         int64("producer_id"),
         int16("producer_epoch"),
-        int32("generation_id").since(3),
+        int32("generation_id_or_member_epoch").since(3),
         string("member_id").since(3),
         string("group_instance_id").since(3).nullable(),
         array("topics").of::<TxnOffsetCommitRequestTopic>(&[
-            string("name"),
+            string("name").until(5),
+            uuid("topic_id").since(6),
             array("partitions").of::<TxnOffsetCommitRequestPartition>(&[
                 int32("partition_index"),
                 int64("committed_offset"),

@@ -88,7 +88,7 @@ impl Producer {
             .with_group_id(GroupId("g".into()))
             .with_producer_id(self.current.id.into())
             .with_producer_epoch(self.current.epoch)
-            .with_generation_id(generation)
+            .with_generation_id_or_member_epoch(generation)
             .with_topics(vec![topic.with_partitions(vec![partition])]);
         self.call(5, &request).await.topics[0].partitions[0].error_code.err()
     }

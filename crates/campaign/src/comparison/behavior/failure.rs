@@ -31,7 +31,7 @@ impl Failed {
             let name =
                 general.map(|it| family_of(it.id())).or(own.diagnosis().map(DefectId::as_str));
             let harm = own.harm.as_ref().filter(|it| it.records > 0 && lacking.contains(&own));
-            let harm = harm.map(ToString::to_string).unwrap_or_default();
+            let harm = harm.map_or_default(ToString::to_string);
             format!("{}{harm}", name.unwrap_or("unknown"))
         };
         let own = self.findings.iter();

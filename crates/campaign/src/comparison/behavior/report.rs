@@ -97,8 +97,7 @@ impl Report {
         for Compared { scenario, systems, differences, .. } in &self.scenarios {
             let new = differences.iter().filter(|it| it.deliberate.is_none());
             let cases = new.map(|Difference { cell, .. }| {
-                let field =
-                    Value::try_from(cell.field).map(|it| it.to_string()).unwrap_or_default();
+                let field = Value::try_from(cell.field).map_or_default(|it| it.to_string());
                 let subject = format!("scenario = {}, field = {field}", Value::from(&**scenario));
                 case(
                     &subject,

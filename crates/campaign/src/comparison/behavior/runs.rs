@@ -111,7 +111,7 @@ pub(super) fn compare(
             Ok(Failed {
                 is_as_expected: as_expected[side],
                 findings: runs[side].as_ref().map_or(Ok(Vec::new()), all_findings)?,
-                records: verdicts[side].as_ref().map(RecordCounts::of).unwrap_or_default(),
+                records: verdicts[side].as_ref().map_or_default(RecordCounts::of),
             })
         });
         let has_load = steps.iter().any(|step| step.action == Action::Load(true));

@@ -33,7 +33,7 @@ impl Violation {
         Some(Self {
             side,
             anomaly: main.map_or(*names.first()?, |it| &it.anomaly).to_owned(),
-            summary: main.map(|it| it.summary.clone()).unwrap_or_default(),
+            summary: main.map_or_default(|it| it.summary.clone()),
             times_ns: examples.filter_map(|it| it.time_ns).collect(),
         })
     }

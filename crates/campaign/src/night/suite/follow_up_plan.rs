@@ -11,7 +11,7 @@ use crate::night::FollowUpTime;
 const DEFAULT_SHARE: f64 = 0.25;
 const MAX_SHARE: f64 = 0.9;
 /// The time that one finding usually needs. A short night without its own share spares it if it can.
-const USUAL_TIME: Duration = Duration::from_secs(15 * 60);
+const USUAL_TIME: Duration = Duration::from_mins(15);
 
 #[derive(Clone, Debug, Default)]
 pub struct FollowUpPlan {

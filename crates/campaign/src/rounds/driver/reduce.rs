@@ -77,7 +77,7 @@ impl Driver<'_, '_> {
             let is_due = self.played < first + 2 || self.start.elapsed() < deadline;
             let attempt =
                 if is_due { self.attempt(target, candidates, &faults).await? } else { None };
-            Ok(attempt.map(|it| it.failed).unwrap_or_default())
+            Ok(attempt.map_or_default(|it| it.failed))
         };
         let phases = shrink(lane.phases.clone(), Step::simpler, fails).await?;
         if phases != lane.phases {

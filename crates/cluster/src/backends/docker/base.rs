@@ -36,7 +36,7 @@ const PACKAGES: &str = include_str!("../../../docker/base/packages");
 const BOOTSTRAP: &str = include_str!("../../../docker/base/bootstrap.sh");
 /// Timeout for bootstrapping the base image, which takes about 40 s with a nearby package mirror
 /// and minutes with a distant one.
-const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1200);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_mins(20);
 
 /// The source of the base image.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -238,7 +238,7 @@ fn recipe(source: &str) -> String {
         hash.update(part);
         hash.update([0]);
     }
-    format!("{:x}", hash.finalize())
+    hex::encode(hash.finalize())
 }
 
 fn failed(action: &str, reason: &str) -> BackendError {

@@ -84,7 +84,7 @@ impl ContainerTemplate {
 
 /// Hashes a create request. A container is reused as long as this hash is unchanged.
 pub(super) fn digest(body: &Value) -> String {
-    format!("{:x}", Sha256::digest(body.to_string()))
+    hex::encode(Sha256::digest(body.to_string()))
 }
 
 pub(super) fn bind(source: &Path, target: &Path, read_only: bool) -> Value {

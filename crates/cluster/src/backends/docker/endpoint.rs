@@ -41,7 +41,7 @@ impl DockerEnv {
         let Some(name) = context.filter(|name| !matches!(name.as_str(), "" | "default")) else {
             return Ok(DEFAULT_SOCKET.into());
         };
-        let meta = format!("contexts/meta/{:x}/meta.json", Sha256::digest(&name));
+        let meta = format!("contexts/meta/{}/meta.json", hex::encode(Sha256::digest(&name)));
         match read_string(&self.config_dir.join(meta), "/Endpoints/docker/Host")? {
             Some(host) => local_socket(&format!("the endpoint of Docker context `{name}`"), &host),
             None => Err(EngineError::Unsuitable {
@@ -92,7 +92,8 @@ mod tests {
         };
         assert_eq!(socket(None, None), DEFAULT_SOCKET);
         for (name, host) in [("local", "unix:///run/local.sock"), ("remote", "ssh://builder")] {
-            let meta = dir.path().join(format!("contexts/meta/{:x}", Sha256::digest(name)));
+            let meta =
+                dir.path().join(format!("contexts/meta/{}", hex::encode(Sha256::digest(name))));
             let json = serde_json::json!({ "Endpoints": { "docker": { "Host": host } } });
             fs::create_dir_all(&meta).unwrap();
             fs::write(meta.join("meta.json"), json.to_string()).unwrap();

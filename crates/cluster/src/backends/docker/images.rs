@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use digest_io::IoWrapper;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -190,15 +191,15 @@ async fn kafka_context(libs: &Path, base_id: &str) -> Result<(String, File), Bac
 }
 
 fn recipe_of(dockerfile: &str, files: &[PathBuf], base_id: &str) -> io::Result<String> {
-    let mut hash = Sha256::new();
-    hash.update(dockerfile);
-    hash.update(base_id);
+    let mut hash = IoWrapper(Sha256::new());
+    hash.0.update(dockerfile);
+    hash.0.update(base_id);
     for path in files {
-        hash.update(path.file_name().unwrap_or_default().as_encoded_bytes());
-        hash.update([0]);
+        hash.0.update(path.file_name().unwrap_or_default().as_encoded_bytes());
+        hash.0.update([0]);
         io::copy(&mut File::open(path)?, &mut hash)?;
     }
-    Ok(format!("{:x}", hash.finalize()))
+    Ok(hex::encode(hash.0.finalize()))
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ use crate::shared::host::netns::NetworkNamespace;
 use crate::shared::host::packets::Dropped;
 
 /// Timeout of the request that waits for an auxiliary node's command, which its caller cancels.
-const MAX_COMMAND_TIME: Duration = Duration::from_secs(24 * 3600);
+const MAX_COMMAND_TIME: Duration = Duration::from_hours(24);
 /// Name of the socket on which the rig receives a node's seccomp listener.
 const LAUNCHER_SOCKET: &str = "highwater-file-calls";
 

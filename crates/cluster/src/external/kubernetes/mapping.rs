@@ -65,7 +65,7 @@ impl PodMap {
             return Err(format!("there are no {scope}; check --namespace and --selector"));
         }
         let strimzi = strimzi_cluster(&scope, &pods, cluster_id).await;
-        let note = strimzi.as_ref().err().map(|it| format!(" ({it})")).unwrap_or_default();
+        let note = strimzi.as_ref().err().map_or_default(|it| format!(" ({it})"));
         let services = scope.list("services").await?;
         let objects = Objects { pods, services, strimzi_cluster: strimzi.unwrap_or_default() };
         let mut map = Self { scope, ..Self::default() };

@@ -231,7 +231,7 @@ impl Pod {
     }
 
     pub fn state(&self, container: &str) -> ContainerState {
-        self.status_of(container).map(|status| status.state.clone()).unwrap_or_default()
+        self.status_of(container).map_or_default(|status| status.state.clone())
     }
 
     /// Identifies the running process of `container` by the pod's UID and the restart count.
@@ -256,7 +256,7 @@ impl Pod {
             let has_port = container.ports.iter().any(|it| Some(it.port) == port);
             (has_data, has_port, container.name == "kafka")
         });
-        best.map(|container| container.name.clone()).unwrap_or_default()
+        best.map_or_default(|container| container.name.clone())
     }
 
     fn has_labels(&self, labels: &Labels) -> bool {

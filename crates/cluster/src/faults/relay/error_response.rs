@@ -3,9 +3,6 @@
 use anyhow::{Context as _, Result};
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
-use kafka_protocol::messages::offset_commit_request::{
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
 use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
@@ -19,9 +16,8 @@ use kafka_protocol::messages::{
     WriteTxnMarkersResponse, alter_partition_response,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
-use uuid::Uuid;
 
-use super::request::{RawRequest, compact_length};
+use super::request::RawRequest;
 
 type Builder = fn(&RawRequest, i16) -> Result<Bytes>;
 
@@ -172,6 +168,7 @@ fn txn_offset_commit(request: &RawRequest, code: i16) -> Result<Bytes> {
             partitions.map(|it| failed.clone().with_partition_index(it.partition_index));
         TxnOffsetCommitResponseTopic::default()
             .with_name(topic.name)
+            .with_topic_id(topic.topic_id)
             .with_partitions(partitions.collect())
     });
     encode(request, &TxnOffsetCommitResponse::default().with_topics(topics.collect()))
@@ -205,11 +202,7 @@ fn fetch(request: &RawRequest, code: i16) -> Result<Bytes> {
 }
 
 fn offset_commit(request: &RawRequest, code: i16) -> Result<Bytes> {
-    let topics = match request.version {
-        10 => commit_topics_v10(&request.split()?.1).context("cannot decode OffsetCommit v10")?,
-        _ => decode::<OffsetCommitRequest>(request)?.topics,
-    };
-    let topics = topics.into_iter().map(|topic| {
+    let topics = decode::<OffsetCommitRequest>(request)?.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
             OffsetCommitResponsePartition::default()
                 .with_partition_index(partition.partition_index)
@@ -221,28 +214,6 @@ fn offset_commit(request: &RawRequest, code: i16) -> Result<Bytes> {
             .with_partitions(partitions.collect())
     });
     encode(request, &OffsetCommitResponse::default().with_topics(topics.collect()))
-}
-
-/// Decodes the topics of `OffsetCommit` v10, for which `kafka-protocol` has only the response. It
-/// differs from v9 in having topic IDs instead of names.
-fn commit_topics_v10(mut body: &[u8]) -> Option<Vec<OffsetCommitRequestTopic>> {
-    // Skip the group ID with the generation after it, the member ID and the instance ID.
-    for following_bytes in [4, 0, 0] {
-        let length = compact_length(&mut body)?;
-        body = body.get(length + following_bytes..)?;
-    }
-    let mut topics = Vec::new();
-    for _ in 0..compact_length(&mut body)? {
-        let id = Uuid::from_slice(body.split_off(..16)?).ok()?;
-        let mut topic = OffsetCommitRequestTopic::default().with_topic_id(id);
-        for _ in 0..compact_length(&mut body)? {
-            topic.partitions.push(OffsetCommitRequestPartition::decode(&mut body, 9).ok()?);
-        }
-        // A topic has no tagged fields.
-        body = body.strip_prefix(&[0])?;
-        topics.push(topic);
-    }
-    Some(topics)
 }
 
 fn decode<R: Decodable>(request: &RawRequest) -> Result<R> {

@@ -32,7 +32,7 @@ impl ProduceErrors {
 
     /// Stops collecting. Returns the distinct error names, with the most recent one last.
     pub fn finish(&self) -> Vec<String> {
-        self.lock().take().map(|(_, errors)| errors).unwrap_or_default()
+        self.lock().take().map_or_default(|(_, errors)| errors)
     }
 
     pub(super) fn on_response(&self, request: &RawRequest, response: &Bytes) {

@@ -47,7 +47,7 @@ impl RawRequest {
 }
 
 /// Reads the length of a compact string or array, which is 0 for null.
-pub(super) fn compact_length(bytes: &mut &[u8]) -> Option<usize> {
+fn compact_length(bytes: &mut &[u8]) -> Option<usize> {
     let last = bytes.iter().take(4).position(|byte| byte & 0x80 == 0)?;
     let digits = bytes.split_off(..=last)?.iter().rev();
     Some(digits.fold(0, |sum, byte| sum << 7 | usize::from(byte & 0x7f)).saturating_sub(1))

@@ -94,7 +94,7 @@ impl ClientRules {
 
     /// Returns the counters of a rule, even after its release.
     pub(crate) fn counters(&self, id: u64) -> Stopped {
-        self.entries().get(&id).map(Entry::counters).unwrap_or_default()
+        self.entries().get(&id).map_or_default(Entry::counters)
     }
 
     /// Deactivates a rule, which releases its held messages.

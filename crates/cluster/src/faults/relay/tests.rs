@@ -286,7 +286,9 @@ fn rejections_decode_in_each_version() {
     check::<m::AddPartitionsToTxnRequest>();
     check::<m::BrokerHeartbeatRequest>();
     check::<m::JoinGroupRequest>();
+    check::<OffsetCommitRequest>();
     check::<m::OffsetForLeaderEpochRequest>();
+    check::<m::TxnOffsetCommitRequest>();
     check::<m::VoteRequest>();
 }
 

@@ -208,7 +208,7 @@ impl Filesystem for Served {
         }
     }
 
-    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         // Bypass the page cache, so that every access by the loop device is delayed.
         reply.opened(FileHandle(0), FopenFlags::FOPEN_DIRECT_IO);
     }

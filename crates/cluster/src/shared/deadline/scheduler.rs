@@ -64,7 +64,7 @@ impl Sample {
             // A kernel that does not collect these statistics reports zeros.
             (times != ThreadTimes::default()).then_some((task.tid.cast_unsigned(), times))
         });
-        let host = KernelStats::current().as_ref().map(Host::of).unwrap_or_default();
+        let host = KernelStats::current().as_ref().map_or_default(Host::of);
         Self { threads: threads.collect(), host }
     }
 

@@ -5,7 +5,6 @@
 //! archive is harmless. If none can be built, brokers start without one. Each takes about 50 MB, so
 //! building one removes those that are no longer used.
 
-use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -72,10 +71,7 @@ impl Recipe<'_> {
             });
             hash.update(format!("{} {bytes} {seconds}\n", jar.display()));
         }
-        hash.finalize().iter().take(8).fold(String::new(), |mut hex, byte| {
-            let _ = write!(hex, "{byte:02x}");
-            hex
-        })
+        hex::encode(&hash.finalize()[..8])
     }
 
     fn archive(&self, dir: &Path) -> PathBuf {

@@ -15,7 +15,7 @@ use super::{DEFAULT_VERSION, bounded};
 const POM: &str = include_str!("../../../docker/kafka/pom.xml");
 /// Timeout for downloading 43 MB from a possibly distant repository.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
-const LOCK_TIMEOUT: Duration = Duration::from_secs(900);
+const LOCK_TIMEOUT: Duration = Duration::from_mins(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Prefixes of the temporary directories for downloads and CDS training runs. Any that exist when
 /// the lock is acquired were left by a killed rig.

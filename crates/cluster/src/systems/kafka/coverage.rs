@@ -19,7 +19,7 @@ const PROGRAM: JavaProgram = JavaProgram {
     ],
 };
 /// The version of `JaCoCo` in the POM. One build serves every Kafka release.
-const VERSION: &str = "0.8.15";
+const VERSION: &str = "0.8.16";
 /// The directory of a node that has its execution data, with one file for each start.
 pub const COVERAGE_DIR: &str = "coverage";
 const JACOCO_JAR: &str = "jacoco.jar";

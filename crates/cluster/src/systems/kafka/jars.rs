@@ -79,8 +79,16 @@ pub(super) fn commit_of(jar: &Path) -> Option<String> {
 /// groups have a `metrics-core`, and Netty has a jar for each platform.
 pub(super) fn two_versions(jars: &[PathBuf]) -> Option<[&Path; 2]> {
     let classes = |jar: &Path| {
-        let is_class = |name: &&str| name.ends_with(CLASS) && !name.ends_with("module-info.class");
-        Some(open(jar)?.file_names().filter(is_class).map(str::to_owned).collect::<BTreeSet<_>>())
+        let is_class = |name: &&[u8]| {
+            name.ends_with(CLASS.as_bytes()) && !name.ends_with(b"module-info.class")
+        };
+        Some(
+            open(jar)?
+                .file_names_raw()
+                .filter(is_class)
+                .map(<[u8]>::to_vec)
+                .collect::<BTreeSet<_>>(),
+        )
     };
     let mut by_artifact: BTreeMap<&str, Vec<&Path>> = BTreeMap::new();
     for jar in jars.iter().filter(|jar| classifier(name_of(jar)).is_none()) {

@@ -37,7 +37,7 @@ impl RemoteRule {
         let rule = Self(node.dir.join(format!("remote-faults/{id}.rule")));
         fs::write(rule.calls(), "").context("it has not loaded the rig's remote storage plugin")?;
         let draft = rule.0.with_extension("draft");
-        fs::write(&draft, delay.map(|it| it.as_millis().to_string()).unwrap_or_default())?;
+        fs::write(&draft, delay.map_or_default(|it| it.as_millis().to_string()))?;
         fs::rename(draft, &rule.0)?;
         Ok(rule)
     }

@@ -16,7 +16,7 @@ const STAMP_FILE: &str = "stamp";
 /// The number of entries of one kind that stay, however old they are.
 const MIN_ENTRIES: usize = 6;
 /// A further entry stays this long after its last use, because a cluster may still run on it.
-const MIN_AGE: Duration = Duration::from_secs(12 * 3_600);
+const MIN_AGE: Duration = Duration::from_hours(12);
 
 /// Describes `files` by their paths, sizes and modification times.
 pub(super) fn stamp_of(files: &[PathBuf]) -> String {
@@ -36,7 +36,7 @@ pub(super) fn unpacked(
     fill: impl FnOnce(&Path) -> Result<(), String>,
 ) -> Result<PathBuf, String> {
     let cache = cache::dir()?;
-    let home = cache.join(format!("{PREFIX}{:.16}", format!("{:x}", Sha256::digest(name))));
+    let home = cache.join(format!("{PREFIX}{:.16}", hex::encode(Sha256::digest(name))));
     let is_current = || fs::read_to_string(home.join(STAMP_FILE)).is_ok_and(|it| it == stamp);
     if !is_current() {
         let _lock = cache::lock(&cache, &mut |_| {})?;

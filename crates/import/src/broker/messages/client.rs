@@ -45,7 +45,7 @@ fn librdkafka_reset(it: Message<'_>) -> Option<Meaning> {
     } else if target.contains("BEGINNING") {
         "earliest".to_owned()
     } else {
-        position(target).map(|offset| offset.to_string()).unwrap_or_default()
+        position(target).map_or_default(|offset| offset.to_string())
     };
     let mut changes = Vec::from_iter(after(it.rest, "log truncation detected at ").map(truncation));
     changes.push(Change::OffsetReset { from: position(it.rest), to });

@@ -42,7 +42,7 @@ impl AppFile {
 
     pub(super) fn parse(path: &Path, text: &str, dir: &Path) -> Result<Self, Failure> {
         let error_at = |line: Option<usize>, reason: String| {
-            let line = line.map(|line| format!(":{line}")).unwrap_or_default();
+            let line = line.map_or_default(|line| format!(":{line}"));
             Failure::bad_data(format!("{}{line}: {reason}", path.display()))
         };
         let file: File = toml::from_str(text).map_err(|error| {

@@ -61,7 +61,7 @@ const SERVICE_LABEL: &str = "com.docker.compose.service";
 const FIRST_SERVICE: u32 = 100;
 /// ZooKeeper ends a session at its next tick, after two seconds by default.
 const SESSION_SLACK: Duration = Duration::from_secs(4);
-const FOREVER: Duration = Duration::from_secs(365 * 24 * 3600);
+const FOREVER: Duration = Duration::from_hours(8760);
 
 /// The state of one run's copy.
 pub(super) struct Copy {

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fmt, fs, io};
 
+use digest_io::IoWrapper;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::time::sleep;
@@ -215,7 +216,7 @@ impl Original {
             format!("{} ran no", missing.join(", "))
         };
         let failures = failures(site.engine, &containers).await;
-        let said = failure.map(|it| format!("\n{it}")).unwrap_or_default();
+        let said = failure.map_or_default(|it| format!("\n{it}"));
         Err(CopyError::NotStarted(format!(
             "{who} node, which is a process that names a properties file with process.roles or \
              zookeeper.connect{said}{failures}"
@@ -282,7 +283,7 @@ async fn image_id(
         && inspect_image(engine, &reference).await?.is_none()
     {
         let hash = Sha256::digest([path.as_os_str().as_encoded_bytes(), name.as_bytes()].concat());
-        reference = format!("highwater-compose:{:.16}", format!("{hash:x}"));
+        reference = format!("highwater-compose:{:.16}", hex::encode(hash));
         if inspect_image(engine, &reference).await?.is_none() {
             progress(&format!("building the image of {name}"));
         }
@@ -298,11 +299,11 @@ async fn image_id(
 }
 
 fn digest(file: &ComposeFile, images: &BTreeMap<String, String>) -> String {
-    let mut hash = Sha256::new_with_prefix(FORMAT);
-    hash.update(json!(images).to_string());
+    let mut hash = IoWrapper(Sha256::new_with_prefix(FORMAT));
+    hash.0.update(json!(images).to_string());
     let mut project = file.0.clone();
     hide_secrets("", &mut project);
-    hash.update(project.to_string());
+    hash.0.update(project.to_string());
     for service in images.keys() {
         let mounted = file.binds(service).map(|it| it.0).chain(file.given_files(service));
         for path in mounted.flat_map(|it| host_files::config_files(&it)) {
@@ -310,7 +311,7 @@ fn digest(file: &ComposeFile, images: &BTreeMap<String, String>) -> String {
             let _ = fs::File::open(path).and_then(|mut it| io::copy(&mut it, &mut hash));
         }
     }
-    format!("{:x}", hash.finalize())
+    hex::encode(hash.0.finalize())
 }
 
 fn hide_secrets(name: &str, value: &mut Value) {

@@ -49,7 +49,7 @@ impl Place {
 
     fn addresses(&self) -> Addresses {
         match self {
-            Self::At { address, .. } => vec![*address..=*address],
+            Self::At { address, .. } => std::iter::once(*address..=*address).collect(),
             Self::Down(unused) => unused.clone(),
         }
     }

@@ -33,7 +33,7 @@ impl Mount {
         entry: &Node,
         interpolate: impl Fn(&str) -> String,
     ) -> Self {
-        let field = |name| entry.text_at(name).map(&interpolate).unwrap_or_default();
+        let field = |name| entry.text_at(name).map_or_default(&interpolate);
         let (source, target) = match entry.text().map(&interpolate) {
             Some(text) => {
                 let mut parts = text.split(':').map(str::to_owned);

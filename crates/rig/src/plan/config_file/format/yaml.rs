@@ -101,7 +101,7 @@ pub(super) fn parse(source: Source<'_>, text: &str) -> Result<Vec<Rc<Node>>, Str
     builder.documents().map_err(|(line, reason)| {
         // The parser notices an open quote or bracket only at the end.
         let line = line.min(text.lines().count());
-        let hint = hint(&text, line).map(|it| format!("; {it}")).unwrap_or_default();
+        let hint = hint(&text, line).map_or_default(|it| format!("; {it}"));
         source.error(line, format!("{reason}{hint}"))
     })
 }
