@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use campaign::Outcome;
-use campaign::comparison::{Column, Comparison, compare, sample};
+use campaign::comparison::{Column, Comparison, compare, differing_plans, sample};
 use campaign::night::{Entry, entries, point};
 use campaign::reporting::Point;
 use campaign::subdirectories;
@@ -208,14 +208,17 @@ impl Rows {
 
     /// Compares `runs`, with one column per run.
     pub(super) fn side_by_side(&self, runs: &[String]) -> Result<Comparison, Failure> {
-        let columns = runs.iter().map(|run| {
+        let (mut columns, mut dirs) = (Vec::new(), Vec::new());
+        for run in runs {
             let place = self.place(run).filter(|place| place.path.join("test.json").exists());
             let place = place.ok_or_else(|| Failure::bad_data(format!("run {run} not found")))?;
-            let sample = sample(&RunDir::open(place.path))?;
-            Ok(Column { name: run.clone(), samples: vec![sample] })
-        });
-        let columns = columns.collect::<Result<Vec<_>, Failure>>()?;
-        Ok(compare(&columns, 0))
+            let dir = RunDir::open(place.path);
+            columns.push(Column { name: run.clone(), samples: vec![sample(&dir)?] });
+            dirs.push(dir);
+        }
+        let mut comparison = compare(&columns, 0);
+        comparison.conclusion.splice(..0, differing_plans(&dirs));
+        Ok(comparison)
     }
 }
 

@@ -55,6 +55,7 @@ pub(crate) fn failed_run_gets_its_owner_commit_and_test() {
     assert!(words.starts_with("OPEN: 1 question") && words.contains(&oldest), "{text}");
     for (flags, expected) in [
         ("--commits HEAD..HEAD~2", "is not an ancestor"),
+        ("--commits HEAD~2...HEAD", "with two dots"),
         ("--commits=--all", "has no commit `--all`"),
     ] {
         let error = run(&format!("{next} {flags}"), 64);

@@ -5,7 +5,7 @@ use std::collections::btree_map::Entry;
 
 use hdrhistogram::Histogram;
 use history::source::printable;
-use history::{History, NameId, Operation, Outcome};
+use history::{Effect, History, NameId, Operation, Outcome};
 
 use super::availability::{longest_cluster_gap, longest_partition_gap};
 use super::lag;
@@ -54,7 +54,9 @@ impl PartitionStats {
 
 /// Computes the statistics of a history, except for [`PartitionStats`] and the [`warnings`].
 pub(crate) fn measure(history: &History) -> Stats {
-    let windows = installed_faults(history);
+    let mut windows = installed_faults(history);
+    windows.extend(lone_reassignments(history));
+    windows.sort_by_key(|fault| fault.injected());
     let (by_f, availability) = join(|| by_function(history), || longest_cluster_gap(history));
 
     Stats {
@@ -69,6 +71,25 @@ pub(crate) fn measure(history: &History) -> Stats {
         fault_windows: map_parallel(&windows, |fault| window(history, fault)),
         warnings: Vec::new(),
     }
+}
+
+/// Iterates over the reassignments that are no part of another fault's injection or heal.
+fn lone_reassignments(history: &History) -> impl Iterator<Item = &Fault> {
+    let all = &history.all_faults().attempts;
+    let is_part_of = |fault: &Fault, at: Moment| {
+        let heal = fault.heal_requested.map(|from| from..fault.last());
+        (fault.requested..fault.injected()).contains(&at) || heal.is_some_and(|it| it.contains(&at))
+    };
+    all.iter().filter(move |it| {
+        is_instant(it)
+            && it.has_any(&[Effect::Reassignment])
+            && !all.iter().any(|other| is_part_of(other, it.requested))
+    })
+}
+
+/// Returns true if nobody verifies or heals `fault`. Its window has no length.
+fn is_instant(fault: &Fault) -> bool {
+    fault.id.is_none() && fault.outcome().is_none()
 }
 
 fn installed_faults(history: &History) -> Vec<&Fault> {
@@ -269,7 +290,9 @@ fn key_stats(order: &PartitionOrder<'_>) -> KeyStats {
 
 fn window(history: &History, fault: &Fault) -> FaultWindow {
     let Moment { index: start_line, time_ns: start_ns } = fault.injected();
-    let (end_line, end_ns) = ended(fault).unwrap_or((u64::MAX, history.duration_ns));
+    let open_end =
+        if is_instant(fault) { (start_line, start_ns) } else { (u64::MAX, history.duration_ns) };
+    let (end_line, end_ns) = ended(fault).unwrap_or(open_end);
     let ops = &history.operations;
     let first = ops.partition_point(|op| u64::from(op.completed) <= start_line);
     let within = ops[first..].iter().take_while(|op| u64::from(op.completed) < end_line);

@@ -116,7 +116,8 @@ pub struct KeyStats {
     pub last_offset: Option<i64>,
 }
 
-/// The interval from a fault's confirmed injection to the end of its heal.
+/// The interval from a fault's confirmed injection to the end of its heal, or the moment at which a
+/// scenario reassigned a partition.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct FaultWindow {
     /// The fault's id in the history.

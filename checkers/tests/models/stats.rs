@@ -132,6 +132,18 @@ fn fault_window_counts_operations_completed_within_it() {
 }
 
 #[test]
+fn reassignment_is_a_window_without_length() {
+    let mut lines = Lines::default();
+    let value = json!({ "value": { "key": "k-0", "to": ["n2", "n3"] } });
+    lines.add(2_000, "nemesis", "info", "reassign", &value);
+    lines.send(2_500, 2_500, 2_600, 1, 0);
+    let stats = lines.judge().stats;
+    let [window] = stats.fault_windows.as_slice() else { panic!("{:?}", stats.fault_windows) };
+    assert_eq!(window.target.as_deref(), Some("k-0 to n2, n3"));
+    assert_eq!((window.start_ns, window.end_ns, window.outcomes.ok), (2_000, 2_000, 0));
+}
+
+#[test]
 fn availability_is_the_longest_wait_for_an_ok_send() {
     let second = 1_000_000_000;
     let mut lines = Lines::default();

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use checkers::diagnosis::anomaly_order::rank;
-use checkers::{Anomaly, CheckerReport, Example, Validity};
+use checkers::{Anomaly, CheckerReport, Example, LaneSignature, Validity};
 use checkers::{HOST_CHECKERS, RIG, Verdict, counted};
 use history::OMITTED_PREFIX;
 use nemesis::FaultKind;
@@ -99,7 +99,7 @@ fn run_header(test: &TestFile, verdict: &Verdict, is_brief: bool, all: bool) -> 
     let version = test.versions.get(cluster.system.name()).unwrap_or(&cluster.version);
     // A fork usually has the version of the release.
     let own = cluster.kafka_home.as_ref().or(cluster.program.as_ref());
-    let own = own.map(|path| format!(" from {}", path.display())).unwrap_or_default();
+    let own = own.map_or_default(|path| format!(" from {}", path.display()));
     let system = sanitized(&match &cluster.existing {
         Some(existing) => format!("{} ({})", cluster.label(), existing.security_protocol),
         None => format!("{} {version}{own} on {}", cluster.system, cluster.backend),
@@ -261,7 +261,12 @@ fn anomaly_report(name: &str, anomaly: &Anomaly, verdict: &Verdict, shown: Shown
         Validity::Unknown => "inconclusive",
     };
     let count = occurrences(name, anomaly, &verdict.permissions);
-    let mut text = format!("\n  {name} x {count} ({label})\n");
+    // Elsewhere, `lost-write` counts writes.
+    let mut checks = anomaly.examples.iter().filter_map(|it| it.check.as_deref());
+    let has_lanes = checks.any(|it| it.starts_with(LaneSignature::PREFIX));
+    let unit =
+        if has_lanes && name == "lost-write" { "; a lane counts failures, not writes" } else { "" };
+    let mut text = format!("\n  {name} x {count} ({label}{unit})\n");
     // By default, show only the count of an allowed anomaly.
     let limit = match shown {
         Shown::All => anomaly.examples.len(),

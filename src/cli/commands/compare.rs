@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use campaign::comparison::{
-    Column, Comparison, Sample, compare as side_by_side, directory_names, markdown, page, sample,
-    text,
+    Column, Comparison, Sample, compare as side_by_side, differing_plans, directory_names,
+    markdown, page, sample, text,
 };
 use campaign::migrate::COMPARISON;
 use campaign::night::{entries, stored_report};
@@ -79,7 +79,9 @@ pub(super) fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
     }
     let (columns, verdicts): (Vec<_>, Vec<_>) =
         args.runs.iter().map(|run| stored(results, run)).collect::<Result<_, _>>()?;
-    let comparison = side_by_side(&columns, seed);
+    let mut comparison = side_by_side(&columns, seed);
+    let runs: Vec<_> = args.runs.iter().filter_map(|run| store::find(results, run).ok()).collect();
+    comparison.conclusion.splice(..0, differing_plans(&runs));
     render(args, &comparison).and_then(|render| print(&render))?;
     Ok(worst(verdicts).into())
 }

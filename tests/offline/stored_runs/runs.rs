@@ -64,8 +64,10 @@ fn comparison_of_stored_runs_exits_with_their_worst_verdict() {
     let [valid, invalid] = ["steps", "loss"].map(|name| directory.path().join(name));
     let compare = ["compare", &*valid.to_string_lossy()].map(str::to_owned);
     let compare = compare.each_ref().map(String::as_str);
-    stdout_of(&compare, &valid, 0);
-    stdout_of(&compare, &invalid, 1);
+    assert!(!stdout_of(&compare, &valid, 0).contains("These runs had different"));
+    assert!(
+        stdout_of(&compare, &invalid, 1).trim_start().starts_with("- These runs had different")
+    );
     // A run that was killed at its start has no verdict.
     fs::remove_file(invalid.join("verdict.json")).expect("a verdict");
     let history = fs::read_to_string(invalid.join("history.jsonl")).expect("a history");

@@ -357,6 +357,8 @@ causes! {
     /// offline.
     ElrErasedByMinIsrChange = "elr.erased-by-min-isr-change",
         lanes(&["lane.leaderless.min-isr-changed"]);
+    /// The controller erased the ELR when it recorded a replica's new log directory.
+    ElrErasedByLogDirMove = "elr.erased-by-log-dir-move";
     /// A follower stayed out of the ISR after its disk was full.
     FollowerStoppedAfterDiskFull = "follower.stopped-after-disk-full";
     /// A broker exited because a segment needs more entries than its index can hold.

@@ -1,7 +1,7 @@
 //! Diagnoses recorded failures whose cause is known, with all of their evidence and with less.
 //!
 //! `tests/causes/` has `NAME.jsonl.zst` for each row of [`TRUTH`]: the scenario of a seeded bug, a
-//! run of Kafka 4.4.0 with a defect or without a safety check, a run with unclean elections on a
+//! run of Kafka with a defect or without a safety check, a run with unclean elections on a
 //! starved host, or one whose log is emptied at a restart. `keep_partition.py` there has kept one partition of the long runs.
 //! `HIGHWATER_RECORDINGS` names a directory of other histories, for the second test.
 
@@ -35,6 +35,7 @@ const TRUTH: &[(&str, &str, &str)] = &[
     ("kafka-hw-trusts-pending-shrink", "leader.hw-passed-member", "n2"),
     ("kafka-joins-isr-before-epoch-start", "isr.joined-without-records", "n2"),
     ("kafka-moved-away-and-back", "elr.reassigned-replica-elected", ""),
+    ("kafka-moved-log-erases-elr", "elr.erased-by-log-dir-move", "n4"),
     ("unclean-without-decisions", "unclean-election", ""),
     ("unclean-with-an-older-copy", "unclean-election", ""),
     ("unclean-with-an-older-copy-on-disk", "unclean-election", ""),
@@ -70,6 +71,13 @@ fn first_diagnosis_names_the_broken_rule_and_its_node() {
         );
     }
     assert_eq!(histories(&directory()).len(), TRUTH.len());
+}
+
+#[test]
+fn erased_elr_is_blamed_on_a_move_only_during_one() {
+    let mut history = read(&directory().join("kafka-moved-log-erases-elr.jsonl.zst"));
+    history.nemesis.retain(|it| it.function != "move-log-dir");
+    assert_eq!(diagnoses(&history)[0].cause, "decisions.elr-retained");
 }
 
 #[test]

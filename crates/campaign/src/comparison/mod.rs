@@ -24,7 +24,7 @@ use report::statistics::{
     Experiment, Interval, Samples, Shift, median_interval, permutation_test, wilson_interval,
 };
 use serde::Serialize;
-pub use stored::sample;
+pub use stored::{differing_plans, sample};
 pub use table::{markdown, page, text};
 
 /// The result and metrics of one run.

@@ -4,10 +4,38 @@ use std::fs::File;
 
 use history::History;
 use report::figures::figures;
+use rig::plan::Plan;
 use rig::process::exit::Failure;
 use rig::run::store::RunDir;
 
 use super::Sample;
+
+/// Returns a sentence if the runs did not play the same test. Their systems and seeds may differ.
+pub fn differing_plans(runs: &[RunDir]) -> Option<String> {
+    let plans: Vec<Plan> = runs.iter().filter_map(|run| Some(run.read_test().ok()?.plan)).collect();
+    let parts = differing_parts(&plans);
+    (!parts.is_empty()).then(|| {
+        format!(
+            "These runs had different {}, which may explain any difference.",
+            parts.join(" and ")
+        )
+    })
+}
+
+fn differing_parts(plans: &[Plan]) -> Vec<&'static str> {
+    type Differs = fn(&Plan, &Plan) -> bool;
+    let parts: [(&str, Differs); 5] = [
+        ("workloads", |a, b| (&a.workload, &a.queue) != (&b.workload, &b.queue)),
+        ("faults", |a, b| (&a.nemesis, &a.scenario) != (&b.nemesis, &b.scenario)),
+        ("time limits", |a, b| a.time_limit_ms != b.time_limit_ms),
+        ("topic configs", |a, b| {
+            (a.replication_factor, &a.topic_config) != (b.replication_factor, &b.topic_config)
+        }),
+        ("clients", |a, b| a.client != b.client),
+    ];
+    let is_differing = |differs: &Differs| plans.array_windows().any(|[a, b]| differs(a, b));
+    parts.into_iter().filter(|it| is_differing(&it.1)).map(|it| it.0).collect()
+}
 
 /// Reads `run` and computes its metrics. Runs the checkers if it has no verdict.
 pub fn sample(run: &RunDir) -> Result<Sample, Failure> {

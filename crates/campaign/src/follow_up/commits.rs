@@ -95,6 +95,9 @@ impl Checkout {
         own: &Build,
         release: Option<&str>,
     ) -> Result<Vec<Tried>, String> {
+        if let Some(range) = range.filter(|it| it.contains("...")) {
+            return Err(format!("`{range}` is no range of commits; write GOOD..BAD with two dots"));
+        }
         let (good, bad) = range.map(|it| it.split_once("..").unwrap_or((it, ""))).unzip();
         let bad = match bad.filter(|it| !it.is_empty()) {
             Some(bad) => self.resolve(bad)?,

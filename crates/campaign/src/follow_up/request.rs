@@ -18,7 +18,7 @@ use rig::process::interrupt::Interrupts;
 use rig::process::quoting::sanitized;
 use rig::run::build::Build;
 use rig::run::input::{Input, load};
-use rig::run::store::{RunDir, near, write_json};
+use rig::run::store::{self, RunDir, near, write_json};
 use serde::Deserialize as _;
 
 use super::answers::{Answers, Facts};
@@ -117,7 +117,18 @@ impl<'a> Inquiry<'a> {
         let path = match (of_night, tracked) {
             (Some(follow_up), _) => follow_up.stored_run(results)?.path().to_owned(),
             (None, Some(tracked)) => tracked.stored_run(results)?.path().to_owned(),
-            (None, None) => subject.into(),
+            (None, None)
+                if Path::new(subject).exists() || store::find(results, subject).is_ok() =>
+            {
+                subject.into()
+            }
+            (None, None) => {
+                return Err(Failure::bad_data(format!(
+                    "`{subject}` is no file, and no run or finding in {}; `highwater runs` and \
+                     `highwater findings` list those",
+                    results.display()
+                )));
+            }
         };
         let input = load(std::slice::from_ref(&path), results, &<_>::default())?;
         let path = input.run_dir.as_ref().map_or(path, |it| near(it.path()));
@@ -203,7 +214,7 @@ impl<'a> Inquiry<'a> {
         let build = identify(system)
             .map_err(|it| Failure { message: format!("--baseline: {it}"), ..it })?;
         self.is_own_baseline = build.is_same(&self.follow_up.own.build);
-        let baseline = Some(Tried::new(system.to_owned(), build)).filter(|_| !self.is_own_baseline);
+        let baseline = (!self.is_own_baseline).then(|| Tried::new(system.to_owned(), build));
         self.follow_up.set_baseline(baseline.as_ref());
         Ok(())
     }
@@ -228,7 +239,7 @@ impl<'a> Inquiry<'a> {
             Err(reason) if needs_checkout => return Err(Failure::usage(reason.clone())),
             Err(_) if listed.is_empty() => {
                 let name = self.kept.name_of(&self.system);
-                name.map(|it| self.kept.before(it, own)).unwrap_or_default()
+                name.map_or_default(|it| self.kept.before(it, own))
             }
             Err(_) => {
                 let tried = |it: &String| Ok(Tried::new(it.clone(), identify(it)?));

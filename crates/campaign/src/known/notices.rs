@@ -24,7 +24,8 @@ use crate::result::{Finding, Release, Signature};
 
 const MAX_NAMED_CAUSES: usize = 3;
 
-/// Says which defects of `verdict` are built-in known issues of the tested release. Only the logs in `run_dir` identify a crash.
+/// Says which defects of `verdict` are built-in known issues of the tested release. Only the
+/// logs in `run_dir` identify a crash.
 pub fn notices(history: &History, verdict: &Verdict, run_dir: Option<&Path>) -> Notices {
     let recorded = || Plan::deserialize(history.plan.as_ref()?).ok();
     let stored = run_dir.and_then(|it| RunDir::open(it.to_owned()).read_test().ok());

@@ -187,8 +187,10 @@ impl Fault {
     /// Describes the targets: the shape of a network partition, if any, and the nodes or links.
     pub fn describe_targets(&self) -> Option<String> {
         let list = self.targets.listed().map(|names| names.join(", "));
-        match (self.shape.clone(), list.or(self.targets.messages.clone()).or(self.selector.clone()))
-        {
+        let moved = self.targets.key.as_ref().zip(self.targets.to.as_ref());
+        let moved = moved.map(|(partition, to)| format!("{partition} to {}", to.join(", ")));
+        let named = list.or(self.targets.messages.clone()).or(self.selector.clone()).or(moved);
+        match (self.shape.clone(), named) {
             (Some(shape), Some(targets)) => Some(format!("{shape}: {targets}")),
             (shape, targets) => shape.or(targets),
         }

@@ -4,7 +4,7 @@
 //! contradicts it: a leader's lower high watermark, or a replica's shorter log. The rules for
 //! losses apply to the first offset that this replica lacked.
 
-use history::Probe;
+use history::{Effect, Probe};
 
 use super::exposure::{Exposed, Exposure, blame_controller, uncommitted_ns};
 use super::members::{Lack, Member, is_below_min_isr};
@@ -40,7 +40,9 @@ pub(in crate::diagnosis) fn broken_rule<'t>(
 /// IDs.
 fn illegal_decision(timeline: &Timeline<'_>, example: &Example) -> Option<Conclusion> {
     let index = *example.ops.last()?;
-
+    if example.check.as_deref() == Some(Rule::ElrRetained.id()) {
+        return erased_in_move(timeline, index);
+    }
     let rules = [
         (
             Rule::ElrCleared,
@@ -56,6 +58,25 @@ fn illegal_decision(timeline: &Timeline<'_>, example: &Example) -> Option<Conclu
     let (_, cause, predicate) =
         rules.into_iter().find(|it| example.check.as_deref() == Some(it.0.id()))?;
     Some(blame_controller(timeline, index, Conclusion::new(cause, Basis::Observed, ""), predicate))
+}
+
+/// Matches if the decision at `index` only empties the ELR, while a replica changes its directory.
+fn erased_in_move(timeline: &Timeline<'_>, index: u64) -> Option<Conclusion> {
+    let (before, after) = timeline.decided?.transitions().find(|it| it.1.at.index == index)?;
+    let (old, new) = (before.value, after.value);
+    let is_only_change = new.elr.is_empty()
+        && (old.leader_epoch, &old.isr, &old.replicas)
+            == (new.leader_epoch, &new.isr, &new.replicas);
+    let fault = timeline.history.all_faults().attempts.iter().find(|it| {
+        it.has_any(&[Effect::LogDirMove])
+            && it.overlaps(after.at.earliest_ns, after.at.latest_ns)
+            && new.replicas.iter().any(|id| it.affects(Some(&format!("n{id}"))))
+    })?;
+    let conclusion = Conclusion::new(Cause::ElrErasedByLogDirMove, Basis::Inferred, "");
+    let predicate = "erased the ELR while a replica moved to another log directory";
+    is_only_change.then(|| {
+        blame_controller(timeline, index, conclusion.citing([fault.requested.index]), predicate)
+    })
 }
 
 /// Matches if the leader did start its epoch, so that only its responses lack it.
