@@ -24,6 +24,8 @@ pub(crate) fn deleted_records_do_not_reappear() {
     client.create_with_retry("t", 1, &[]);
     client.write_many("t", 300);
     for offset in [49, 150, 299] {
+        // A client that has lost every broker still caches their leadership, and so finds no leader.
+        let client = Client::of(&cluster);
         assert_eq!(client.delete_records("t", Offset::Offset(offset)), Ok(Offset::Offset(offset)));
         cluster.kill(1);
         cluster.begin(1);
