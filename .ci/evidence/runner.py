@@ -69,7 +69,7 @@ class Runner:
             subprocess.run(["cargo", *build, *features, "--locked", "--quiet"], cwd=ROOT, check=True)
             built = ROOT / "target" / ("release" if self.is_release else "debug") / "highwater"
             copy = WORK / ("highwater-seeded" if has_seeded_bugs else "highwater")
-            self.programs[has_seeded_bugs] = shutil.copy(built, copy)
+            self.programs[has_seeded_bugs] = built.copy(copy, preserve_metadata=True)
         return self.programs[has_seeded_bugs]
 
     def run(self, claim: Claim, timeout: float | None = None) -> tuple[Result | None, float]:
