@@ -54,6 +54,7 @@ pub(crate) fn trials() -> Vec<Trial> {
     });
     let others = [
         trial("guide::every_section_is_run", &[], every_section_is_run),
+        trial("guide::every_block_is_a_session_or_a_file", &[], every_block_is_a_session_or_a_file),
         trial("guide::only_numbers_and_ellipses_vary", &[], only_numbers_and_ellipses_vary),
     ];
     tasks.into_iter().chain(others).collect()
@@ -134,6 +135,16 @@ fn run_section_in(dir: &TestDir, heading: &str, programs: &[PathBuf], brokers: &
             shell.current_dir(dir.path()).env("PATH", &path).env("BROKERS", brokers);
             check_command(shell, command, shown);
         }
+    }
+}
+
+/// The sections take turns, so a block that cannot be run would otherwise fail a later commit.
+fn every_block_is_a_session_or_a_file() {
+    let dir = TestDir::new();
+    let run = sections().filter(|(name, _)| TASKS.iter().any(|task| task.0 == *name));
+    let blocks = run.flat_map(|(_, text)| text.split("```").skip(1).step_by(2));
+    for block in blocks.filter(|it| !it.starts_with("console")) {
+        write_file(dir.path(), block);
     }
 }
 

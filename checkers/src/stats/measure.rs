@@ -87,7 +87,7 @@ fn lone_reassignments(history: &History) -> impl Iterator<Item = &Fault> {
     })
 }
 
-/// Returns true if nobody verifies or heals `fault`. Its window has no length.
+/// Returns true if `fault` is neither verified nor healed. Its window has no length.
 fn is_instant(fault: &Fault) -> bool {
     fault.id.is_none() && fault.outcome().is_none()
 }

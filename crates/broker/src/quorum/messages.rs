@@ -83,7 +83,7 @@ impl Reply {
     }
 }
 
-/// A vote, or none, which travels as a vote in term 0 for nobody.
+/// A vote, or none, which is encoded as a vote in term 0 without a candidate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "VoteFields", into = "VoteFields")]
 pub(super) struct MaybeVote(pub(super) Option<Vote>);

@@ -218,7 +218,7 @@ mod tests {
         for (flags, expected) in [
             ("highwater@./missing", "not an executable file"),
             ("highwater@", "not an executable file"),
-            ("highwater@docker://a", "takes no image"),
+            ("highwater@docker://no-such-image", "takes no image"),
             ("highwater@/bin/sh --program /bin/sh", "cannot be combined with --program"),
             ("kafka@4.1.1", "did you mean `kafka:4.1.1`?"),
             ("kafka@apache/kafka:4.1.1", "kafka@docker://IMAGE"),
@@ -232,8 +232,11 @@ mod tests {
             ("kafka --build-label=-x", "--build-label: expected one line"),
             ("kafka:4.1.1@HOME", "contains Kafka 4.0.0"),
             ("kafka@HOME --kafka-home HOME", "cannot be combined with --kafka-home"),
-            ("kafka@docker://a --backend namespaces", "needs --backend docker"),
-            ("kafka@docker://a --kafka-image b", "cannot be combined with --kafka-image"),
+            ("kafka@docker://no-such-image --backend namespaces", "needs --backend docker"),
+            (
+                "kafka@docker://no-such-image --kafka-image other",
+                "cannot be combined with --kafka-image",
+            ),
         ] {
             let flags = flags.replace("HOME", &home.path().to_string_lossy());
             let error = plan(&format!("--system {flags}")).unwrap_err().message;
