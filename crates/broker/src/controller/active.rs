@@ -14,7 +14,7 @@ use tokio::time::{Instant, interval_at, sleep};
 use tracing::{debug, info, warn};
 
 use crate::clock;
-use crate::controller::stalls::Stalls;
+use crate::controller::session_clock::SessionClock;
 use crate::controller::{Command, Complete, DecisionContext, DecisionError, VolatileState};
 use crate::quorum::entry::{Entry, Metadata};
 use crate::quorum::incarnation::Incarnation;
@@ -110,7 +110,7 @@ struct Active {
     term: u64,
     settings: ActiveSettings,
     volatile: VolatileState,
-    stalls: Stalls,
+    clock: SessionClock,
 }
 
 /// Returns a bounded number of records, and true if it should be called again immediately.
@@ -127,11 +127,11 @@ impl Active {
     fn new(quorum: Quorum, term: u64, settings: ActiveSettings, image: &Image) -> Self {
         let session_ms = u64::try_from(settings.session.as_millis()).unwrap_or(u64::MAX);
         // Sessions do not survive failover, so unfenced brokers get new ones.
-        let sessions = Sessions::begin(session_ms, image, clock::now());
+        let now = clock::now();
+        let sessions = Sessions::begin(session_ms, image, now);
         let volatile = VolatileState { sessions, placement_seed: settings.seed ^ term };
         let tick_ms = u64::try_from(SESSION_TICK.as_millis()).unwrap_or(u64::MAX);
-        let stalls = Stalls::new(session_ms, tick_ms, clock::now());
-        Self { quorum, term, settings, volatile, stalls }
+        Self { quorum, term, settings, volatile, clock: SessionClock::new(tick_ms, now) }
     }
 
     async fn lead(&mut self, commands: &mut mpsc::Receiver<Command>) -> Lost {
@@ -212,7 +212,7 @@ impl Active {
             let mut deciding = DecisionContext {
                 cluster: self.settings.cluster_state(image),
                 volatile: &mut self.volatile,
-                now: clock::now(),
+                now: self.clock.read(clock::now()),
                 index: applied.index,
             };
             let (records, complete) = (command.0)(&mut deciding);
@@ -266,9 +266,9 @@ impl Active {
 
     /// Fences brokers with expired sessions, one per log entry (R27).
     async fn check_broker_sessions(&mut self) -> bool {
-        while self.stalls.may_fence(clock::now()) {
-            let image = self.image();
-            let Some(broker) = self.volatile.sessions.stale(&image.0, clock::now()) else {
+        loop {
+            let (image, now) = (self.image(), self.clock.read(clock::now()));
+            let Some(broker) = self.volatile.sessions.stale(&image.0, now) else {
                 return true;
             };
             info!(broker = broker.0, "broker session expired; fencing it");
@@ -281,7 +281,6 @@ impl Active {
                 return false;
             }
         }
-        true
     }
 
     /// Runs `sweep` and commits its records until it is done.

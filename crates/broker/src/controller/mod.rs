@@ -6,10 +6,10 @@
 //! | metadata log entries and the resulting image | [`entry`] |
 //! | submitting operations | [`Controller`] |
 //! | the active controller's event loop: decisions, sessions (R27), elections (R29) | `active` |
-//! | no fencing after the controller itself has stalled | `stalls` |
+//! | the time of sessions, without the controller's own stalls | `session_clock` |
 
 mod active;
-mod stalls;
+mod session_clock;
 /// The entries of the metadata log, and the image that results from them.
 pub mod entry {
     pub use crate::quorum::entry::*;

@@ -25,6 +25,7 @@ use uuid::Uuid;
 
 use crate::blocking;
 use crate::log::checkpoint::write_atomically;
+use crate::log::damage::Damage;
 use crate::log::offset_checkpoints::OffsetCheckpoints;
 use crate::log::scan::bases;
 use crate::log::topic_id::stored_topic_id;
@@ -109,21 +110,32 @@ impl CleanShutdown {
         write_atomically(&path.join(FILE), &serde_json::to_string(&marker).unwrap_or_default())
     }
 
-    /// Removes the marker, and returns it unless a log has lost records since.
+    /// Removes the marker, and returns it unless a log has lost records since. Marks such logs as
+    /// damaged first, because a gap in a compacted log leaves no other evidence.
     pub(super) fn take(path: &Path, offsets: &OffsetCheckpoints) -> Result<Option<Self>, LogError> {
-        let Some(marker) = take_clean_marker(path)? else { return Ok(None) };
-        let Some((log, reason)) = marker.changed_log(path, offsets) else {
-            return Ok(Some(marker));
+        let file = path.join(FILE);
+        let marker: Option<Self> = match fs::read_to_string(&file) {
+            Ok(text) => serde_json::from_str(&text).ok(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(LogError::disk(&file)(error)),
         };
-        warn!(
-            log,
-            reason, "log was removed or changed after a clean shutdown; treating it as unclean"
-        );
-        Ok(None)
+        let changed = marker.as_ref().map_or_default(|it| it.changed_logs(path, offsets));
+        for (log, reason) in &changed {
+            warn!(
+                log,
+                reason, "log was removed or changed after a clean shutdown; treating it as unclean"
+            );
+            if size_of_log(&path.join(log))?.is_some() {
+                Damage::record(&path.join(log), reason)?;
+            }
+        }
+        // Without the marker, a later crash is detected as an unclean shutdown.
+        fs::remove_file(&file).map_err(LogError::disk(&file))?;
+        Ok(marker.filter(|_| changed.is_empty()))
     }
 
-    /// Returns the name of a log that has lost records, and the evidence.
-    fn changed_log(&self, path: &Path, offsets: &OffsetCheckpoints) -> Option<(String, String)> {
+    /// Returns the names of the logs that have lost records, with the evidence.
+    fn changed_logs(&self, path: &Path, offsets: &OffsetCheckpoints) -> Vec<(String, String)> {
         let names: BTreeSet<String> = match &self.log_bytes {
             Some(log_bytes) => log_bytes.keys().cloned().collect(),
             None => names(offsets).collect(),
@@ -132,7 +144,7 @@ impl CleanShutdown {
             let loss = self.loss(path, name, offsets).unwrap_or_else(|it| Some(it.to_string()));
             loss.map(|reason| (name.clone(), reason))
         });
-        losses.into_iter().flatten().next()
+        losses.into_iter().flatten().collect()
     }
 
     /// Opens a log, and describes what it lacks.
@@ -176,18 +188,6 @@ fn size_of_log(dir: &Path) -> Result<Option<u64>, LogError> {
         *total.get_or_insert(0) += fs::metadata(&path).map_err(LogError::disk(&path))?.len();
     }
     Ok(total)
-}
-
-fn take_clean_marker(path: &Path) -> Result<Option<CleanShutdown>, LogError> {
-    let marker = path.join(FILE);
-    let text = match fs::read_to_string(&marker) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(LogError::disk(&marker)(error)),
-    };
-    // Remove the marker, so that a later crash is detected as an unclean shutdown.
-    fs::remove_file(&marker).map_err(LogError::disk(&marker))?;
-    Ok(serde_json::from_str(&text).ok())
 }
 
 #[cfg(test)]

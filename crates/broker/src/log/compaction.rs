@@ -3,7 +3,8 @@
 //!
 //! As in Kafka, records keep their offsets, which leaves gaps. The active segment and records at or
 //! above the last stable offset are never compacted. Tombstones are retained for
-//! `delete.retention.ms`, so a consumer that reads the whole log within that time sees them. Aborted
+//! `delete.retention.ms`, so a consumer that reads the whole log within that time sees them. Neither they
+//! nor markers are removed before every replica has compacted past them. Aborted
 //! records are removed and never replace a key's value (T14).
 //!
 //! The last batch of each leader epoch, and of each pass, is retained at least as a header. A replica
@@ -58,6 +59,8 @@ pub struct Compaction {
     pub(super) now_ms: i64,
     /// Delete horizon for tombstones first seen in this pass.
     pub(super) horizon_ms: i64,
+    /// Tombstones and markers from this offset on do not expire.
+    expires_below: Offset,
     /// The capacity of the offset map.
     pub(super) max_keys: usize,
     aborted: AbortedRanges,
@@ -224,6 +227,12 @@ impl Compaction {
         Self { aborted: AbortedRanges::new(aborted), live_producers, ..self }
     }
 
+    /// Retains the tombstones and markers from `offset` on, which another replica may still need.
+    #[must_use]
+    pub(crate) fn expiring_below(self, offset: Offset) -> Self {
+        Self { expires_below: offset, ..self }
+    }
+
     fn records(
         &self,
         old: &Old,
@@ -339,10 +348,11 @@ impl Compaction {
                 let producer = (batch.producer_id, batch.is_control());
                 let is_needed = producers.get(&producer) == Some(&batch.base_offset)
                     || self.boundaries.contains(&batch.next_offset());
-                let is_old =
-                    batch.delete_horizon_ms().is_some_and(|until_ms| until_ms <= self.now_ms);
+                let may_expire = batch.next_offset() <= self.expires_below;
+                let now_ms = if may_expire { self.now_ms } else { i64::MIN };
+                let is_old = batch.delete_horizon_ms().is_some_and(|until_ms| until_ms <= now_ms);
                 let left = if batch.is_control() {
-                    self.filter_marker(bytes, batch, markers.decide(batch, is_needed, self.now_ms))
+                    self.filter_marker(bytes, batch, markers.decide(batch, is_needed, now_ms))
                 } else {
                     let is_aborted = self.aborted.contains(batch);
                     let horizon_ms = (batch.next_offset() <= mapped_to).then_some(self.horizon_ms);
@@ -503,6 +513,7 @@ impl Log {
             segment_bytes: self.settings.segment_bytes,
             now_ms,
             horizon_ms,
+            expires_below: self.end,
             max_keys: MAX_KEYS,
             aborted: AbortedRanges::default(),
             live_producers: HashSet::new(),

@@ -14,6 +14,7 @@ use tracing::info;
 use crate::blocking;
 use crate::log::batch::{Batch, PLACED_BYTES, batches, place};
 use crate::log::checkpoint;
+use crate::log::damage::Damage;
 use crate::log::durable_dir;
 use crate::log::file_cache::CachedFile;
 use crate::log::segment::LogSegment;
@@ -45,6 +46,7 @@ pub struct Log {
     pub(super) dirty_bytes: u64,
     /// First dirty offset for compaction.
     pub(super) cleaned_to: Offset,
+    pub(super) damage: Damage,
     /// Number of truncations.
     pub(super) cuts: u64,
     /// Files other than the active segment that need an fsync.
@@ -108,6 +110,10 @@ impl Log {
         &self.epochs
     }
 
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.damage == Damage::Known
+    }
+
     pub(crate) const fn settings(&self) -> &LogSettings {
         &self.settings
     }
@@ -150,6 +156,9 @@ impl Log {
     /// the unsynced batches.
     pub(crate) fn assign_epoch(&mut self, epoch: LeaderEpoch) {
         self.epochs_unwritten |= self.epochs.assign(epoch, self.end);
+        if self.is_damaged() {
+            self.damage = Damage::Accepted;
+        }
     }
 
     /// Returns the leader epochs if they differ from their checkpoint.
@@ -409,7 +418,8 @@ impl Log {
         self.write_epochs()?;
         self.clamp_gap_limit()?;
         self.last()?;
-        self.sync_dir()
+        self.sync_dir()?;
+        self.damage.forget(&self.dir)
     }
 
     /// Advances the log start offset and deletes the segments entirely below it, except the active
@@ -491,6 +501,9 @@ impl Log {
 
     /// Writes the indexes and leader epochs, then fsyncs the log. Skips what has not changed.
     pub(crate) fn close(&mut self) -> Result<(), LogError> {
+        if !self.is_damaged() {
+            self.damage.forget(&self.dir)?;
+        }
         let reserves = self.settings.preallocate;
         let segment = self.last()?;
         if reserves {

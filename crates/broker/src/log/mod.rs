@@ -61,6 +61,7 @@ pub mod compaction;
 mod compression;
 #[cfg(test)]
 pub(crate) mod crash_states;
+mod damage;
 pub mod directory;
 pub(crate) mod durable_dir;
 pub(crate) mod file_cache;

@@ -9,9 +9,10 @@ use replication::types::Offset;
 use tracing::warn;
 
 use crate::log::checkpoint;
+use crate::log::damage::Damage;
 use crate::log::durable_dir;
 use crate::log::log::Log;
-use crate::log::scan::{bases, find_epochs, resume, scan};
+use crate::log::scan::{bases, end_of, find_epochs, resume, scan};
 use crate::log::segment::{LogSegment, remove_orphaned_indexes};
 use crate::log::{LogError, LogSettings, gaps, swap};
 
@@ -67,6 +68,7 @@ impl Log {
             gap_limit: stored_gap_limit.unwrap_or_default(),
             dirty_bytes: 0,
             cleaned_to: Offset::ZERO,
+            damage: Damage::read(dir)?,
             cuts: 0,
             unsynced: Vec::new(),
             // After a crash, the directory needs an fsync: the process may have left entries
@@ -113,10 +115,18 @@ impl Log {
         let bases: Vec<Offset> = self.segments.keys().copied().collect();
         let mut found: Vec<EpochStart> = Vec::new();
         let mut end = bases.first().copied().unwrap_or(self.start).max(self.start);
+        // Without a checkpoint of the log start offset, the first leader epoch shows it.
+        let known_start = checkpointed.first().map(|it| it.start.max(self.start));
+        if let Some(start) = known_start.filter(|start| !clean && *start < end) {
+            self.note_missing(start, end)?;
+        }
         for (number, base) in bases.iter().enumerate() {
             if !clean && *base > end.max(recovery_point).max(gap_limit) {
                 report.cut = Some(self.forget_beyond(end)?);
                 break;
+            }
+            if !clean && *base > end.max(gap_limit) {
+                self.note_missing(end, *base)?;
             }
             let next = bases.get(number + 1);
             // A segment that ends at the recovery point may have rolled after the fsync.
@@ -127,7 +137,9 @@ impl Log {
                     find_epochs(segment, &mut found)?;
                 }
                 // After a crash, the log start offset can be beyond segments that remain.
-                end = next.copied().unwrap_or(end).max(end);
+                let may_be_short = !clean && next > Some(&gap_limit);
+                let own_end = if may_be_short { Some(end_of(segment)) } else { next.copied() };
+                end = own_end.unwrap_or(end).max(end);
                 continue;
             }
             let interval = self.settings.index_interval_bytes;
@@ -166,6 +178,15 @@ impl Log {
         self.epochs.truncate_from_start(self.start);
         self.epochs_unwritten = self.epochs.entries() != checkpointed;
         Ok(report)
+    }
+
+    /// Records that synced records from offset `from` up to `to` are gone.
+    fn note_missing(&mut self, from: Offset, to: Offset) -> Result<(), LogError> {
+        if !self.is_damaged() {
+            let reason = format!("no segment has the offsets from {from} up to {to}");
+            self.damage = Damage::record(&self.dir, &reason)?;
+        }
+        Ok(())
     }
 
     /// Truncates the segment at `base` to `position` and removes all later segments.

@@ -91,6 +91,17 @@ fn note_epoch(batch: &Batch, start: Offset, epochs: &mut Vec<EpochStart>) {
     }
 }
 
+/// Returns the offset after the last whole batch, reading only the headers after the last index entry.
+pub(super) fn end_of(segment: &LogSegment) -> Offset {
+    let (mut end, mut position) = (segment.base, segment.last_entry().map_or(0, |(_, at)| at));
+    while position < segment.size
+        && let Ok(Some(batch)) = look(segment, position, false)
+    {
+        (end, position) = (batch.next_offset(), position + batch.bytes as u64);
+    }
+    end
+}
+
 /// Scans every batch and rebuilds the indexes. With `careful`, also verifies CRCs.
 pub(super) fn scan(
     segment: &mut LogSegment,

@@ -39,6 +39,7 @@ pub(super) struct FromLeader {
     pub records: Bytes,
     pub high_watermark: Offset,
     pub log_start: Offset,
+    pub all_cleaned_to: Offset,
     pub diverging: Option<EpochEnd>,
 }
 
@@ -141,7 +142,8 @@ impl Partition {
         })
     }
 
-    /// Discards the log and restarts at the leader's log start `offset`, if the log ends below it.
+    /// Discards the log and restarts at the leader's log start `offset`, if the log ends below it
+    /// or is damaged.
     pub(super) fn truncate_fully_and_start_at(
         &self,
         leader: NodeId,
@@ -150,7 +152,7 @@ impl Partition {
     ) -> Result<(), StoreError> {
         let rewrite = self.begin_rewrite();
         let state = self.lock();
-        if self.following(&state, leader, epoch).is_none() || state.store.log_end() >= offset {
+        if self.following(&state, leader, epoch).is_none() || place(&state).offset >= offset {
             return Ok(());
         }
         self.restart_at((rewrite, state), offset)
@@ -205,6 +207,7 @@ impl Partition {
         }
         let (log_start, log_end) = (state.store.log_start(), state.store.log_end());
         let lowest = log_start.max(state.next_log_start);
+        state.others_cleaned_to.announced = response.all_cleaned_to;
         if let Role::Follower(follower) = &mut state.role {
             let taken = follower_high_watermark(
                 follower.high_watermark,
@@ -255,6 +258,10 @@ impl Partition {
 }
 
 fn place(state: &State) -> FetchFrom {
+    if state.store.is_damaged() {
+        // The leader rejects this offset, and the log then starts again at the leader's start.
+        return FetchFrom { offset: Offset::UNDEFINED, last_epoch: None, log_start: Offset::ZERO };
+    }
     FetchFrom {
         offset: state.store.log_end(),
         last_epoch: state.store.epochs().latest().map(|latest| latest.epoch),

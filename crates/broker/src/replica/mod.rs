@@ -25,6 +25,7 @@
 //! | a test of all this with logs, faults and a controller | `simulation` |
 
 mod append;
+pub(crate) mod cleaned_to;
 mod describe;
 mod edit;
 pub mod fetcher;

@@ -18,6 +18,7 @@ use crate::clock;
 use crate::config::Durability;
 use crate::fatal::Fatal;
 use crate::log::LogSettings;
+use crate::replica::cleaned_to::OthersCleanedTo;
 use crate::replica::file_locks::FileLocks;
 use crate::replica::invariants::Transition;
 use crate::replica::store::{Store, StoreError};
@@ -93,9 +94,18 @@ pub(super) struct State {
     /// The offset to which a fork of the store is advancing the log start offset, or 0.
     pub(super) next_log_start: Offset,
     pub(super) subscribers: Subscribers,
+    pub(super) others_cleaned_to: OthersCleanedTo,
 }
 
 impl State {
+    /// Returns an offset below which every replica has compacted its log.
+    pub(super) fn all_cleaned_to(&self) -> Offset {
+        match &self.role {
+            Role::Leader(leader) => self.others_cleaned_to.minimum(leader, self.store.cleaned_to()),
+            Role::Follower(_) => self.others_cleaned_to.announced,
+        }
+    }
+
     /// Marks the partition `id` in every subscriber.
     fn mark_changed(&mut self, id: PartitionId) {
         self.unpark_followers(id, |_, _| true);
@@ -198,6 +208,7 @@ impl Partition {
             is_rewriting: false,
             next_log_start: Offset::ZERO,
             subscribers: Subscribers::default(),
+            others_cleaned_to: OthersCleanedTo::default(),
         };
         Arc::new_cyclic(|own| Self {
             id,

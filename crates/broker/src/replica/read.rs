@@ -51,6 +51,8 @@ pub struct FetchedByFollower {
     /// -1 if the request has none (R3).
     pub broker_epoch: BrokerEpoch,
     pub log_start: Offset,
+    /// The offset below which it has compacted its log.
+    pub cleaned_to: Offset,
 }
 
 /// A read of one partition.
@@ -87,6 +89,8 @@ pub struct Found {
     pub slice: Option<LogSlice>,
     pub high_watermark: Offset,
     pub log_start: Offset,
+    /// For a follower, the offset below which every replica has compacted its log.
+    pub all_cleaned_to: Offset,
     /// The diverging epoch. If set, no records were read (R23).
     pub diverging: Option<EpochEnd>,
 }
@@ -167,6 +171,7 @@ impl Partition {
         let Requester::Follower(follower) = request.requester else {
             return Ok((found, transactions));
         };
+        found.all_cleaned_to = state.all_cleaned_to();
         if !request.records_progress {
             return Ok((found, transactions));
         }
@@ -182,6 +187,7 @@ impl Partition {
                 FetchRefused::StaleBrokerEpoch { .. } => ResponseError::NotLeaderOrFollower,
             })?;
         found.high_watermark = leader.high_watermark();
+        state.others_cleaned_to.report(follower.from, leader.leader_epoch(), follower.cleaned_to);
         self.settle(guard, effects);
         Ok((found, transactions))
     }

@@ -446,11 +446,10 @@ impl Store {
         if restarts { self.checkpoint_log_start(self.log.start()) } else { Ok(()) }
     }
 
-    /// Checkpoints a log start offset inside a segment, which file names do not record. Must run
-    /// before the offset is exposed. Also lowers a checkpoint that exceeds `start`.
+    /// Checkpoints the log start offset. Must run before the offset is exposed, and before segments are
+    /// deleted: recovery takes a first segment that is missing without it for damage.
     fn checkpoint_log_start(&mut self, start: Offset) -> Result<(), StoreError> {
-        let noted = self.checkpointed_start;
-        if start < noted || (start > noted && !self.is_segment_start(start)) {
+        if start != self.checkpointed_start {
             self.write_log_start(start)?;
         }
         Ok(())
@@ -535,10 +534,6 @@ impl Store {
         Ok(self.log.slice(from, end, max_bytes, at_least_one)?)
     }
 
-    pub(super) fn is_segment_start(&self, offset: Offset) -> bool {
-        self.log.segment_starts().any(|start| start == offset)
-    }
-
     pub(super) fn bytes_between(&self, from: Offset, end: Offset) -> u64 {
         self.log.bytes_between(from, end)
     }
@@ -593,6 +588,10 @@ impl Store {
         if self.log.synced_end() < self.log.end() { self.sync_now() } else { Ok(()) }
     }
 
+    pub(super) fn is_damaged(&self) -> bool {
+        self.log.is_damaged()
+    }
+
     pub(super) fn size(&self) -> u64 {
         self.log.size()
     }
@@ -610,7 +609,11 @@ impl Store {
     /// Deletes the segments below `start` and returns the bytes freed.
     pub(super) fn finish_retention(&mut self, start: Offset) -> Result<u64, StoreError> {
         let before = self.log.size();
+        // Without the checkpoint, a crash among the deletions looks like damage. That costs only a new
+        // copy of the log, so a full disk must not prevent them.
+        let checkpointed = self.checkpoint_log_start(start);
         self.log.advance_start(start)?;
+        checkpointed?;
         Ok(before - self.log.size())
     }
 

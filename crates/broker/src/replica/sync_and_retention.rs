@@ -144,7 +144,8 @@ impl Partition {
     pub(super) fn begin_compaction(&self) -> Result<Option<Pass>, StoreError> {
         let compaction = {
             let state = self.lock();
-            state.store.begin_compaction(state.role.high_watermark(), clock::wall_ms())
+            let due = state.store.begin_compaction(state.role.high_watermark(), clock::wall_ms());
+            due.map(|it| it.expiring_below(state.all_cleaned_to()))
         };
         Ok(compaction.map(Compaction::begin).transpose()?)
     }

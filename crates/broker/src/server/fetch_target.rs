@@ -9,6 +9,7 @@ use kafka_protocol::messages::fetch_request::FetchPartition;
 use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
 use tokio::time::{Instant, timeout_at};
 
+use crate::replica::cleaned_to;
 use crate::replica::{
     FetchedByFollower, Isolation, Partition, Quota, ReadRequest, Requester, Slot, Subscriber,
 };
@@ -117,6 +118,7 @@ fn read_request(
             from,
             broker_epoch,
             log_start: Offset(partition.log_start_offset),
+            cleaned_to: cleaned_to::from_tags(&partition.unknown_tagged_fields),
         }),
     };
     ReadRequest {

@@ -18,6 +18,7 @@ use replication::types::{LeaderEpoch, Offset};
 
 use super::FetcherContext;
 use crate::net::connection::Connection;
+use crate::replica::cleaned_to;
 use crate::replica::follow::FromLeader;
 use crate::replica::leader_session::LeaderSession;
 use crate::replica::partition_fetch::{CHECKS_EPOCHS_TAG, PartitionFetch};
@@ -42,7 +43,7 @@ pub(super) fn request(
     let settings = &context.settings;
     let (mut topics, mut forgotten): (Vec<FetchTopic>, _) = (Vec::new(), Vec::new());
     for id in round_robin(&session.take_unsent(), turn) {
-        let Some(PartitionFetch { epoch, from, .. }) = session.fetches.get(id) else {
+        let Some(PartitionFetch { partition, epoch, from, .. }) = session.fetches.get(id) else {
             let topic = ForgottenTopic::default().with_topic_id(id.topic.0);
             forgotten.extend((session.id != 0).then(|| topic.with_partitions(vec![id.index])));
             continue;
@@ -53,7 +54,8 @@ pub(super) fn request(
             .with_fetch_offset(from.offset.0)
             .with_last_fetched_epoch(from.last_epoch.map_or(-1, |epoch| epoch.0))
             .with_log_start_offset(from.log_start.0)
-            .with_partition_max_bytes(settings.partition_bytes);
+            .with_partition_max_bytes(settings.partition_bytes)
+            .with_unknown_tagged_fields(cleaned_to::to_tags(partition.cleaned_to()));
         // Rotation can split a topic's partitions between the start and the end.
         let is_begun = topics.first().is_some_and(|topic| topic.topic_id == id.topic.0);
         let started = if is_begun { topics.first_mut() } else { topics.last_mut() };
@@ -89,6 +91,7 @@ pub(super) fn from_leader(response: PartitionData) -> Result<FromLeader, Respons
         records: response.records.unwrap_or_default(),
         high_watermark: Offset(response.high_watermark),
         log_start: Offset(response.log_start_offset),
+        all_cleaned_to: cleaned_to::from_tags(&response.unknown_tagged_fields),
         diverging: (epoch >= 0 && end >= 0).then_some(diverging),
     })
 }

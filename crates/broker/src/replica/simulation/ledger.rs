@@ -24,8 +24,8 @@ use crate::replica::Appended;
 pub(super) enum Waiver {
     /// The operator has elected a replica outside the ISR and ELR.
     UncleanElection,
-    /// A replica has records whose tombstone or marker expired before it could copy that.
-    MissedExpiredRecord,
+    /// A new copy has committed records from one leader, and the next had removed their marker.
+    MissedCommitMarker,
     /// A reassignment has left too few copies for the data that a broker has lost.
     BeyondFailureBound,
 }
@@ -263,8 +263,13 @@ impl Ledger {
                 .is_some_and(|it| it.ended_by.is_some_and(|(marker, _)| marker == offset)),
         };
         if log.iter().any(|entry| is_concerned(&entry)) {
-            ensure!(self.expired.contains(&offset), "{}, but not the records before it", lost());
-            self.waiver = Some(Waiver::MissedExpiredRecord);
+            let is_commit = committed.entry.marker.is_some_and(|it| it.outcome == Outcome::Commit);
+            ensure!(
+                is_commit && self.expired.contains(&offset),
+                "{}, but not the records before it",
+                lost()
+            );
+            self.waiver = Some(Waiver::MissedCommitMarker);
         }
         self.expired.insert(offset);
         Ok(())

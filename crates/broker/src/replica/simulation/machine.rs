@@ -252,6 +252,7 @@ impl Process {
                 from: self.node(),
                 broker_epoch,
                 log_start,
+                cleaned_to: partition.cleaned_to(),
             }),
             from: from.offset,
             max_bytes,

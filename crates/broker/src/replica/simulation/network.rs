@@ -124,9 +124,10 @@ impl Cluster {
             }
             Message::Fetched(
                 fetch,
-                Found { records, high_watermark, log_start, diverging, .. },
+                Found { records, high_watermark, log_start, all_cleaned_to, diverging, .. },
             ) => {
-                let response = FromLeader { records, high_watermark, log_start, diverging };
+                let response =
+                    FromLeader { records, high_watermark, log_start, all_cleaned_to, diverging };
                 self.follow(&fetch, || fetch.apply_fetched(&response))?
             }
             Message::Range(fetch, range) => self.follow(&fetch, || fetch.out_of_range(range))?,
@@ -216,8 +217,12 @@ impl Cluster {
 /// it only fetches again.
 fn rejected(leader: &Partition, fetch: PartitionFetch, error: ResponseError) -> Option<Message> {
     let (from, broker_epoch) = (fetch.partition.me, BrokerEpoch::BYPASS);
-    let requester =
-        Requester::Follower(FetchedByFollower { from, broker_epoch, log_start: Offset::ZERO });
+    let requester = Requester::Follower(FetchedByFollower {
+        from,
+        broker_epoch,
+        log_start: Offset::ZERO,
+        cleaned_to: Offset::ZERO,
+    });
     let (latest, _) = leader.latest(&requester, Some(fetch.epoch)).ok()?;
     let (earliest, _) = leader.earliest(&requester, Some(fetch.epoch)).ok()?;
     (error == ResponseError::OffsetOutOfRange).then_some(Message::Range(fetch, (earliest, latest)))

@@ -13,6 +13,7 @@ fn compact_every_batch(replica: &Replica) {
         segment_bytes: 1,
         compacts: true,
         deletes: false,
+        delete_retention_ms: 0,
         min_dirty_ratio: 0.0,
         ..LogSettings::default()
     };
@@ -66,4 +67,32 @@ async fn failed_segment_swap_stops_node() {
     assert!(leader.partition.compact().is_err());
     let reason = tokio::time::timeout(Duration::from_secs(20), leader.fatal.reason()).await;
     assert!(reason.unwrap().contains(".cleaned"));
+}
+
+#[test]
+fn tombstone_stays_until_every_assigned_replica_has_compacted_it() {
+    let (leader, followers) = (new(1), [new(2), new(3)]);
+    leader.partition.lead(assignment(1, &[1]));
+    let has_tombstone_after = |present: &[Replica]| {
+        for _ in 0..4 {
+            overwrite(&leader, 2);
+            leader.partition.compact().unwrap();
+            for follower in present {
+                while fetch(&leader, follower, 1) {}
+                follower.partition.compact().unwrap();
+            }
+        }
+        let found = leader.partition.read(&read_as(follower_requester(2), 0, None)).unwrap();
+        let first = crate::log::batches(&found.records).next().unwrap().unwrap().1;
+        first.base_offset == Offset(0) && first.count == 1
+    };
+    compact_every_batch(&leader);
+    for follower in &followers {
+        compact_every_batch(follower);
+        follows(follower, 1, 1, &[1]);
+    }
+    let tombstone = encoded(0, &[(Some(vec![1]), None)], Compression::None);
+    leader.partition.append(&tombstone, true, None).unwrap();
+    assert!(has_tombstone_after(&followers[..1]));
+    assert!(!has_tombstone_after(&followers));
 }

@@ -110,6 +110,7 @@ struct View {
 impl View {
     /// Reads all batches, and checks the indexes and leader epochs against them.
     fn of(store: &Store) -> Result<Self> {
+        ensure!(!store.is_damaged(), "a crash was taken for damage");
         let (start, end) = (store.log_start(), store.log_end());
         let (mut next, mut entries) = (start, Vec::new());
         while let Some(slice) = store.slice(next, end, 1, true)? {

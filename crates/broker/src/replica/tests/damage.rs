@@ -72,3 +72,51 @@ fn start_after_damage_is_clean_only_with_every_record() {
         "damaged indexes and checkpoints lose no record, but only {clean} starts were clean"
     );
 }
+
+fn segment(log: &Path, base: i64) -> std::path::PathBuf {
+    log.join(format!("{base:020}.log"))
+}
+
+fn fetch_offset(replica: &Replica) -> Offset {
+    follows(replica, 2, 2, &[2]);
+    replica.partition.fetch_from(NodeId(2), LeaderEpoch(2)).unwrap().offset
+}
+
+#[test]
+fn follower_without_an_earlier_segment_fetches_its_whole_log_again() {
+    for (base, is_clean) in [(0, true), (2, true), (0, false), (2, false)] {
+        let disk = stopped(|_| {});
+        fs::remove_file(segment(&disk.path().join("t-0"), base)).unwrap();
+        if !is_clean {
+            fs::remove_file(disk.path().join(".kafka_cleanshutdown")).unwrap();
+        }
+        // The damage outlasts a restart, although recovery has removed its evidence.
+        let Replica { partition, disk, .. } = open(1, disk, 6, false);
+        drop(partition);
+        let replica = open(1, disk, 6, false);
+        assert_eq!(fetch_offset(&replica), Offset::UNDEFINED, "{base}, {is_clean}");
+        replica
+            .partition
+            .truncate_fully_and_start_at(NodeId(2), LeaderEpoch(2), Offset(0))
+            .unwrap();
+        let Replica { partition, disk, .. } = replica;
+        drop(partition);
+        assert_eq!(fetch_offset(&open(1, disk, 0, false)), Offset(0), "{base}, {is_clean}");
+    }
+}
+
+#[test]
+fn intact_follower_continues_at_its_log_end_after_a_crash() {
+    let disk = stopped(|_| {});
+    fs::remove_file(disk.path().join(".kafka_cleanshutdown")).unwrap();
+    assert_eq!(fetch_offset(&open(1, disk, 6, false)), Offset(6));
+}
+
+#[test]
+fn damaged_replica_that_has_led_keeps_its_log() {
+    let disk = stopped(|_| {});
+    fs::remove_file(segment(&disk.path().join("t-0"), 0)).unwrap();
+    let replica = open(1, disk, 6, false);
+    replica.partition.lead(assignment(1, &[1]));
+    assert_eq!(fetch_offset(&replica), Offset(6));
+}

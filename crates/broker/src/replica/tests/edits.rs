@@ -87,6 +87,7 @@ fn follower_accepts_a_response_although_its_log_start_has_advanced() {
     let from = partition.fetch_from(NodeId(2), epoch).unwrap();
     assert!(partition.apply_retention(0).unwrap() > 0);
     let response = FromLeader {
+        all_cleaned_to: Offset::ZERO,
         records: Bytes::new(),
         high_watermark: Offset(2),
         log_start: Offset(0),

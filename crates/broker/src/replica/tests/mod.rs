@@ -138,6 +138,7 @@ fn follower_requester(node: i32) -> Requester {
         from: NodeId(node),
         broker_epoch: BrokerEpoch(10 + i64::from(node)),
         log_start: Offset(0),
+        cleaned_to: Offset(0),
     })
 }
 
@@ -147,13 +148,17 @@ fn fetch(leader: &Replica, follower: &Replica, epoch: i32) -> bool {
     let from =
         follower.partition.fetch_from(source, epoch).expect("the replica should be a follower");
     let last = from.last_epoch.map(|epoch| epoch.0);
-    let request = read_as(follower_requester(follower.partition.me.0), from.offset.0, last);
+    let mut request = read_as(follower_requester(follower.partition.me.0), from.offset.0, last);
+    if let Requester::Follower(it) = &mut request.requester {
+        it.cleaned_to = follower.partition.cleaned_to();
+    }
     let found = leader.partition.read(&request).unwrap();
     if let Some(end) = found.diverging {
         follower.partition.diverged(source, epoch, from, end, found.log_start).unwrap();
         return false;
     }
     let response = FromLeader {
+        all_cleaned_to: found.all_cleaned_to,
         records: found.records,
         high_watermark: found.high_watermark,
         log_start: found.log_start,
@@ -174,6 +179,7 @@ fn deleted_replica_rejects_appends_without_disk_error() {
         follower.partition.fetch_from(source, epoch).expect("the replica should be a follower");
     let found = leader.partition.read(&read_as(follower_requester(2), 0, None)).unwrap();
     let response = FromLeader {
+        all_cleaned_to: Offset::ZERO,
         records: found.records,
         high_watermark: found.high_watermark,
         log_start: found.log_start,
@@ -250,8 +256,13 @@ fn follower_within_the_leader_s_epoch_rejects_batches_of_any_other() {
             let partition = Arc::clone(&follower.partition);
             let from = partition.fetch_from(leader, epoch).unwrap();
             let (high_watermark, log_start) = (Offset(0), Offset(0));
-            let response =
-                FromLeader { records: records.into(), high_watermark, log_start, diverging: None };
+            let response = FromLeader {
+                all_cleaned_to: Offset::ZERO,
+                records: records.into(),
+                high_watermark,
+                log_start,
+                diverging: None,
+            };
             PartitionFetch { partition, leader, epoch, from }.apply_fetched(&response).unwrap()
         };
         assert_eq!(apply(batch(0, last, 1)), FetchOutcome::Grown);

@@ -15,8 +15,12 @@ fn sole_leader() -> Replica {
 
 fn sole_leader_with(log: LogSettings) -> Replica {
     let leader = open_with(1, tempfile::tempdir().unwrap(), 0, false, log);
-    leader.partition.lead(assignment(1, &[1]));
+    leader.partition.lead(only_replica());
     leader
+}
+
+fn only_replica() -> Assignment {
+    Assignment { replicas: vec![NodeId(1)], ..assignment(1, &[1]) }
 }
 
 fn write(leader: &Replica, producer: ProducerEpoch, sequence: i32, key: u8) {
@@ -176,7 +180,7 @@ fn t14_compaction_removes_aborted_records_and_then_their_markers() {
     assert_eq!(read_committed(&leader).0, expected.0);
 
     // In a new epoch, the marker at offset 8 would be retained as the end of the previous one.
-    leader.partition.lead(assignment(1, &[1]));
+    leader.partition.lead(only_replica());
     for (id, key) in [(3, 4), (4, 5)] {
         leader.partition.apply_retention(i64::MAX).unwrap();
         write(&leader, ProducerEpoch { id, epoch: 0 }, 0, key);

@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::log::LogSlice;
 use crate::log::file_cache::Lease;
+use crate::replica::cleaned_to;
 use crate::replica::{
     CHECKS_EPOCHS_TAG, Found, FoundTransactions, Isolation, ReadRequest, Requester, Watchlist,
 };
@@ -325,6 +326,7 @@ fn partition_data(
         .with_high_watermark(found.high_watermark.0)
         .with_last_stable_offset(transactions.last_stable_offset.0)
         .with_log_start_offset(found.log_start.0)
+        .with_unknown_tagged_fields(cleaned_to::to_tags(found.all_cleaned_to))
         .with_aborted_transactions((!transactions.aborted.is_empty()).then(|| aborted.collect()))
         .with_records(Some(found.records));
     match found.diverging {

@@ -64,6 +64,7 @@ async fn handle(
             from: NodeId(id),
             broker_epoch: BrokerEpoch::BYPASS,
             log_start: Offset::UNDEFINED,
+            cleaned_to: Offset::ZERO,
         }),
         _ => Requester::Consumer { leader_only: true },
     };

@@ -265,13 +265,14 @@ impl World {
         else {
             return Ok(false);
         };
-        let Ok(Found { records, slice, high_watermark, log_start, diverging, .. }) =
-            source.read(&request)
+        let Ok(Found {
+            records, slice, high_watermark, log_start, all_cleaned_to, diverging, ..
+        }) = source.read(&request)
         else {
             return Ok(false);
         };
         let records = slice.map_or(Ok(records), |slice| slice.read())?;
-        let response = FromLeader { records, high_watermark, log_start, diverging };
+        let response = FromLeader { records, high_watermark, log_start, all_cleaned_to, diverging };
         let outcome = fetch.apply_fetched(&response).map_err(Error::msg)?;
         ensure!(outcome != FetchOutcome::Bad, "a follower cannot append its leader's records");
         Ok(replica.progress().log_end != request.from)
