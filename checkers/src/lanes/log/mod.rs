@@ -474,7 +474,13 @@ impl Log {
         }
         self.commit((read.partition, offset), id, now);
         let Some(entry) = self.committed.get_mut(&offset) else { return };
-        if *entry.seen.get_or_insert(record) != record {
+        let seen = *entry.seen.get_or_insert(record);
+        if seen.epoch != record.epoch && attempts > 1 {
+            // Two leaders have each appended an attempt, so the logs differ although the content does not.
+            let (actual, expected) = (record.epoch, seen.epoch);
+            let text = text(&format!("is from leader epoch {actual}, but was from {expected}"));
+            now.report_on(subject, Rule::DivergentFollower, Some(entry.index), text);
+        } else if seen != record {
             // A retry may have replaced a copy that was lost.
             let subject = subject.inexcusable_if(attempts <= 1);
             let text = text("has changed its timestamp or leader epoch");

@@ -296,3 +296,11 @@ fn retention_excuses_a_second_copy_only_if_the_log_start_may_have_moved() {
         assert_eq!(found, if is_excused { vec![] } else { vec![Rule::DuplicateRecord] }, "{later}");
     }
 }
+
+#[test]
+fn record_from_two_epochs_is_a_divergence_only_if_it_was_sent_twice() {
+    let reads = json!([read(&[1]), with(read(&[1]), "/records/0/epoch", 1)]);
+    let retried = json!([sequenced(0, LOST), sequenced(0, at(0)), reads]);
+    assert_eq!(rules(&retried), [Rule::DivergentFollower]);
+    assert_eq!(rules(&json!([sequenced(0, at(0)), reads])), [Rule::AlteredRecord]);
+}
