@@ -27,6 +27,7 @@ const PLAYED: &[(&str, &str, &[Need])] = &[
     ("highwater", "crash-between-calls", &[]),
     ("highwater", "raised-min-isr", &[]),
     ("highwater", "compacted-epoch", &[]),
+    ("highwater", "missed-tombstone", &[]),
     ("highwater", "missing-partition-directory", &[]),
     ("highwater", "max-timestamp", &[]),
     ("kafka", "moved-away-and-back", &[Need::Kafka]),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{History, KeyLog, KeyedRecordsValue, Outcome};
+use history::{At, CleanupConfig, CleanupValue, History, KeyLog, KeyedRecordsValue, Outcome};
 use history::{PartitionName, original_topic};
 
 /// Maps the invocation index of each send whose record may be compacted to the time from which that
@@ -63,6 +63,31 @@ pub(crate) fn tombstone_retention_ms(history: &History, topic: &str) -> Option<u
     let config = history.run_config.as_ref()?;
     let compacted = config.compacted_topics.iter().find(|(name, _)| refers_to(topic, name));
     compacted.map(|(_, ms)| *ms)
+}
+
+/// Returns the `delete.retention.ms` of an imported topic that is stated to be compacted. Unless that is
+/// stated too, it is Kafka's default.
+pub(crate) fn assumed_tombstone_retention_ms(history: &History, topic: &str) -> Option<u64> {
+    const DEFAULT_MS: u64 = 86_400_000;
+    let config = |name| history.source.topic_config(topic, name);
+    config("cleanup.policy").filter(|it| it.contains("compact"))?;
+    config("delete.retention.ms").map_or(Some(DEFAULT_MS), |it| it.parse().ok())
+}
+
+/// Returns true if every broker reported a `cleanup.policy` without `delete` for `topic`, and no step
+/// sets another. Retention then does not apply.
+pub(crate) fn is_only_compacted(history: &History, topic: &str) -> bool {
+    let reports = history.reported_configs.iter().map(|it| &it.value);
+    let mut policies = reports
+        .filter(|it| it.name == "cleanup.policy" && it.topics.iter().any(|it| refers_to(topic, it)))
+        .peekable();
+    let sets_policy = |event: &At<CleanupValue>| {
+        matches!(&event.value, CleanupValue::Requested { topic: name, config: CleanupConfig::Compact(_) }
+            if name == topic)
+    };
+    policies.peek().is_some()
+        && policies.all(|it| it.value.trim() == "compact" && !it.differs())
+        && !history.cleanup_configs.iter().any(sets_policy)
 }
 
 /// Returns true if `name` is `topic`, which client operations call `TOPIC.N` once it is recreated.

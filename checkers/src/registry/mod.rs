@@ -35,6 +35,7 @@ pub(crate) const CHECKERS: &[&Checker] = &[
     &records::inconsistent_offsets::CHECKER,
     &records::duplicate::CHECKER,
     &durability::lost_write::CHECKER,
+    &durability::deleted_keys::CHECKER,
     &records::aborted_read::CHECKER,
     &records::read_origin::CHECKER,
     &transactions::precommitted_read::CHECKER,

@@ -216,7 +216,7 @@ anomalies! {
         UncheckedIsrChange = "unchecked-isr-change": "a controller accepted an outdated ISR change",
         /// An acknowledged value was not read, and no read went past it. The verdict is unknown.
         Unseen = "unseen": "an acknowledged write was never read",
-        /// In a lane, compaction removed a tombstone but kept an older value of its key. In a history
+        /// Compaction removed a tombstone, but a read has an older value of its key. In a history
         /// with `extra` or `observation` events, it may also have removed a key's latest record.
         WrongCompaction = "wrong-compaction": "compaction removed the wrong record",
         /// A replica's log starts higher than any permission allows, in a probe or on disk. In a

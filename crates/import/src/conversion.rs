@@ -176,7 +176,15 @@ impl Conversion {
         // An export of a Highwater history keeps its own header, and so its version.
         let is_export = self.entries.iter().any(|entry| entry.draft.process == Process::Observer);
         let header = Entry { time_ns: 0, draft: Header::Import.into(), origin: Origin::default() };
-        (!is_export).then_some(header).into_iter().chain(before).chain(merged).chain(after)
+        let keys = self.timeline.keyed_records();
+        let keys = keys.map(|draft| Entry { time_ns: 0, draft, origin: Origin::default() });
+        (!is_export)
+            .then_some(header)
+            .into_iter()
+            .chain(before)
+            .chain(keys)
+            .chain(merged)
+            .chain(after)
     }
 
     fn description(&self, time_ns: u64) -> Vec<Entry> {

@@ -272,6 +272,10 @@ causes! {
     /// supersedes, and the probes show no election that dropped them.
     CleanerRemovedLiveRecord = "cleaner.removed-live-record",
         title("Compaction removed the latest record of a key");
+    /// A replica was away for longer than `delete.retention.ms`, and missed a tombstone or a marker.
+    CleanerOvertookReplica = "cleaner.overtook-replica",
+        title("A replica missed a record that compaction had removed"),
+        remedy("Keep `delete.retention.ms` above any outage of a replica, or empty its log first.");
     /// A lane's read goes past a committed record and returns nothing at its offset, and the probes
     /// show no election that dropped every such record.
     LogRecordSkipped = "log.record-skipped",
@@ -342,6 +346,7 @@ causes! {
     FollowerNotTruncated = "follower.not-truncated",
         title("A follower kept records that differ from its leader's"),
         rule(),
+        lanes(&["lane.divergent-follower.not-truncated"]),
         parent(Cause::IsrMemberLackedRecords);
     /// A follower truncated below a high watermark that it had just taken from a new leader.
     FollowerHwAdoptedBeforeTruncation = "follower.hw-adopted-before-truncation";

@@ -3,6 +3,7 @@
 //! - `remove-prefix`: `retention.ms`, `retention.bytes` and `DeleteRecords` cover the records of
 //!   that age, distance from the log end or offset, and only below the highest log start offset
 //!   that a replica reported. For `retention.bytes`, the largest possible record size is assumed.
+//!   Retention does not apply to a topic that is only compacted.
 //! - `compact`: `cleanup.policy=compact` covers superseded records, and tombstones after
 //!   `delete.retention.ms`.
 //! - `delete-topic` covers that incarnation of the topic, and `expire-offsets` the commits older
@@ -20,14 +21,14 @@ use history::{ExtraValue, History, RunConfigValue};
 use super::delete_records;
 use super::permission::{Act, Permission, Scope, Size};
 use crate::model::cleanup_configs::{CleanupConfigs, Period};
-use crate::model::compaction::tombstone_retention_ms;
+use crate::model::compaction::{is_only_compacted, tombstone_retention_ms};
 
 pub(super) fn permissions(history: &History) -> Vec<Permission> {
     let mut permissions = Vec::new();
     if let Some(run) = &history.run_config {
         let configs = CleanupConfigs::new(history);
         let topics = history.names.iter().map(topic_of).chain(configs.topics()).collect();
-        permissions.extend(retention(run, &configs, &topics));
+        permissions.extend(retention(history, run, &configs, &topics));
         permissions.extend(topics.iter().flat_map(|topic| compaction(history, &configs, topic)));
         permissions.extend(run.offsets_retention_ms.map(|ms| {
             let cause = "offsets.retention.minutes";
@@ -42,15 +43,18 @@ pub(super) fn permissions(history: &History) -> Vec<Permission> {
 }
 
 fn retention(
+    history: &History,
     run: &RunConfigValue,
     configs: &CleanupConfigs<'_>,
-    topics: &BTreeSet<&str>,
+    all: &BTreeSet<&str>,
 ) -> Vec<Permission> {
+    let topics: Vec<_> = all.iter().filter(|topic| !is_only_compacted(history, topic)).collect();
     let scope = |topic: &str| Scope::Topic(topic.to_owned());
     let mut periods = Vec::new();
     for config in run.retention.limits() {
         let by_topic = topics.iter().map(|topic| (scope(topic), configs.initial(topic, config)));
-        if by_topic.clone().any(|(_, period)| period.until_ns.is_some()) {
+        if topics.len() < all.len() || by_topic.clone().any(|(_, period)| period.until_ns.is_some())
+        {
             periods.extend(by_topic);
         } else {
             periods.push((Scope::All, Period::whole_run(config)));

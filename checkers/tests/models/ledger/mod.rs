@@ -157,6 +157,13 @@ fn records_missing_from_log_start_are_lost_unless_retention_removed_them() {
     };
     assert_eq!(trimmed(changed("t")), removed);
     assert_eq!(trimmed(changed("other")), lost);
+    let with_policy = |value| {
+        let report =
+            json!([{"name": "cleanup.policy", "nodes": ["n1"], "topics": ["t"], "value": value}]);
+        run(json!({"ms": 5_000})).observe("reported-configs", report)
+    };
+    assert_eq!(trimmed(with_policy("compact,delete")), removed);
+    assert_eq!(trimmed(with_policy("compact")), lost);
 }
 
 #[test]

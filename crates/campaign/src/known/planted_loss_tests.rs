@@ -239,9 +239,16 @@ fn lose_queue_record(events: &mut [Json]) -> Option<()> {
     let acknowledged: Vec<&Json> = sends.map(|event| &event["value"][0]).collect();
     let polls = events.iter().rev().filter(|event| is_ok(event, "poll"));
     let mut partitions = polls.filter_map(|event| event["value"][0][1].as_object()).flatten();
+    // Compaction may remove a value whose key is deleted.
+    let keyed = events.iter().filter(|event| event["f"] == "keyed-records").map(|it| &it["value"]);
+    let deleted: Vec<_> =
+        keyed.clone().filter(|it| it["tombstones"] == true).map(|it| &it["key"]).collect();
+    let of_deleted = keyed.filter(|it| deleted.contains(&&it["key"]));
+    let removable: Vec<_> = of_deleted.filter_map(|it| it["values"].as_array()).flatten().collect();
     // Only a later record proves that the consumer went past it.
     let (key, lost) = partitions.find_map(|(key, records)| {
-        let mut earlier = records.as_array()?.iter().rev().skip(1);
+        let earlier = records.as_array()?.iter().rev().skip(1);
+        let mut earlier = earlier.filter(|it| !removable.contains(&&it[1]));
         let lost = earlier.find(|it| acknowledged.contains(&&json!(["send", key, it])))?;
         Some((key.clone(), lost.clone()))
     })?;

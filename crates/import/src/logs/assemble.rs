@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use history::client_error::Attempts;
 use history::source::{FIRST_SURROGATE, Origin, Provenance, printable};
 use history::{Key, Kind, NameId};
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::attempts::{Attempt, MAX_UNPLACED, Matcher, Read};
 use super::daylight_saving::may_repeat;
@@ -82,6 +82,8 @@ struct Assembler<'a> {
     partitions: FxHashMap<(NameId, i32), u32>,
     /// The highest offset of each record key, by topic, partition and key.
     latest: FxHashMap<(NameId, i32, NameId), i64>,
+    /// The record keys that have a tombstone, by topic and key.
+    deleted: FxHashSet<(NameId, NameId)>,
     dumps: Dumps,
     runs: Runs,
     logs_commits: bool,
@@ -125,17 +127,21 @@ pub(crate) fn assemble(
         source,
         timeline: Timeline { steps: Vec::with_capacity(rows.records.len()), ..Timeline::default() },
         partitions: FxHashMap::default(),
-        latest: latest_offsets(&rows.records),
+        latest: FxHashMap::default(),
+        deleted: (rows.records.iter().filter(|row| row.is_tombstone && row.key != ABSENT))
+            .map(|row| (row.topic, row.key))
+            .collect(),
         logs_commits: rows.transaction_ends.iter().any(|row| row.kind == RowKind::Committed),
         attempts: 0,
         remarks: BTreeMap::new(),
     };
-    let (mut matcher, mut values) = (Matcher::default(), Vec::new());
-    for group in rows.records.chunk_by(|a, b| (a.id, a.topic) == (b.id, b.topic)) {
-        let result = matcher.run(group, |send, read| assembler.runs.is_copy(send, read));
-        result.map_err(|_| assembler.not_an_id(&group[0]))?;
-        assembler.add(&mut matcher, &mut values);
+    if rows.records.iter().any(|row| row.key != ABSENT) {
+        assembler.for_each_id(Assembler::note_offsets)?;
+        // The next pass makes the same remarks.
+        assembler.remarks.clear();
     }
+    let mut values = Vec::new();
+    assembler.for_each_id(|assembler, matcher| assembler.add(matcher, &mut values))?;
     assembler.report(notes);
     let Assembler { mut timeline, attempts, .. } = assembler;
     timeline.finish(attempts, u32::try_from(rows.clients.len()).unwrap_or_default());
@@ -150,22 +156,52 @@ fn transaction_order(row: &Row) -> (NameId, i64, u32) {
     }
 }
 
-fn latest_offsets(rows: &[Row]) -> FxHashMap<(NameId, i32, NameId), i64> {
-    let mut latest = FxHashMap::default();
-    for group in rows.chunk_by(|a, b| (a.id, a.topic) == (b.id, b.topic)) {
-        // Combine the rows of a record: often only the send has the key, and only the
-        // acknowledgement has the offset.
-        let Some(keyed) = group.iter().find(|row| row.key != ABSENT) else { continue };
-        for row in group.iter().filter(|row| row.position().is_some()) {
-            let key = if row.key == ABSENT { keyed.key } else { row.key };
-            let offset = latest.entry((row.topic, row.partition, key)).or_insert(row.offset);
-            *offset = row.offset.max(*offset);
+impl Assembler<'_> {
+    /// Matches the rows of each id, and passes the result to `visit`.
+    fn for_each_id(
+        &mut self,
+        mut visit: impl FnMut(&mut Self, &mut Matcher),
+    ) -> Result<(), ImportError> {
+        let (rows, mut matcher) = (self.rows, Matcher::default());
+        for group in rows.records.chunk_by(|a, b| (a.id, a.topic) == (b.id, b.topic)) {
+            let result = matcher.run(group, |send, read| self.runs.is_copy(send, read));
+            result.map_err(|_| self.not_an_id(&group[0]))?;
+            visit(self, &mut matcher);
+        }
+        Ok(())
+    }
+
+    /// Adds the records of one id to [`Self::latest`]. An aborted record supersedes none.
+    fn note_offsets(&mut self, matcher: &mut Matcher) {
+        matcher.attempts.iter_mut().for_each(|attempt| self.end_transaction(attempt));
+        let states = matcher.attempts.iter().map(|attempt| (&attempt.state, Some(&attempt.state)));
+        let reads = matcher.reads.iter();
+        let reads =
+            reads.map(|it| (&it.row, it.attempt.map(|index| &matcher.attempts[index].state)));
+        let rows = states.chain(reads);
+        // Often only the send has the key, and only another row has the offset.
+        let Some(keyed) = rows.clone().map(|(row, _)| row).find(|row| row.key != ABSENT) else {
+            return;
+        };
+        for (row, writer) in rows.filter(|(row, _)| row.position().is_some()) {
+            if writer.is_none_or(|it| it.kind != RowKind::Aborted) {
+                let key = if row.key == ABSENT { keyed.key } else { row.key };
+                let offset =
+                    self.latest.entry((row.topic, row.partition, key)).or_insert(row.offset);
+                *offset = row.offset.max(*offset);
+            }
         }
     }
-    latest
-}
 
-impl Assembler<'_> {
+    /// Notes the key of the record that `step` writes or reads, if that key is ever deleted.
+    fn note_key(&mut self, row: &Row, step: &Step) {
+        if self.deleted.contains(&(row.topic, row.key)) {
+            let key = printable(self.rows.labels.get(row.key));
+            let group = self.timeline.keyed.entry((step.partition, key, row.is_tombstone));
+            group.or_default().insert(step.value);
+        }
+    }
+
     /// Adds the attempts and reads of one id. `values` is scratch space.
     fn add(&mut self, matcher: &mut Matcher, values: &mut Vec<i64>) {
         for origin in &matcher.repeated {
@@ -264,6 +300,7 @@ impl Assembler<'_> {
             self.remark(Remark::BeyondLogEnd, state);
         }
         self.attempts += 1;
+        self.note_key(state, &step);
         if let Some(Row { time_ns, origin, .. }) = attempt.start {
             self.timeline.steps.push(Step { time_ns, origin, ..step });
         }
@@ -322,6 +359,9 @@ impl Assembler<'_> {
         if !writer.is_some_and(|writer| writer.agrees_with(row)) && !self.is_in_window(&step) {
             self.skip(row.origin, "outside the window");
         } else if row.position().is_some() {
+            if writer.is_none_or(|writer| writer.key == ABSENT) {
+                self.note_key(row, &step);
+            }
             self.timeline.steps.push(step);
         } else if writer
             .is_none_or(|writer| matches!(writer.kind, RowKind::Failed | RowKind::Aborted))

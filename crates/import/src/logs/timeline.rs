@@ -1,7 +1,10 @@
 //! The operations reconstructed from client logs, in compact form, and their expansion to events.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use history::source::{Origin, printable};
 use history::{Draft, Function, Key, Kind, MicroOp, NameId, Names, Process, Value};
+use history::{KeyedRecordsValue, ObserverEvent};
 
 use super::row::ABSENT;
 
@@ -40,6 +43,8 @@ pub(crate) struct Timeline {
     pub(crate) steps: Vec<Step>,
     pub(crate) partitions: Vec<Key>,
     pub(crate) errors: Names,
+    /// The values of the record keys that have a tombstone, by partition, key and being a tombstone.
+    pub(crate) keyed: BTreeMap<(u32, String, bool), BTreeSet<i64>>,
 }
 
 impl Timeline {
@@ -60,6 +65,19 @@ impl Timeline {
                 idle.push(*process);
             }
         }
+    }
+
+    /// Iterates over the events that state the keys of records.
+    pub(crate) fn keyed_records(&self) -> impl Iterator<Item = Draft> {
+        self.keyed.iter().map(|((partition, key, tombstones), values)| {
+            let value = KeyedRecordsValue {
+                partition: self.partitions[*partition as usize].to_string(),
+                key: key.clone(),
+                tombstones: *tombstones,
+                values: values.iter().copied().collect(),
+            };
+            ObserverEvent::KeyedRecords(value).into()
+        })
     }
 
     /// Returns the one or two events of a step.

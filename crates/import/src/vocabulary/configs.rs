@@ -16,6 +16,7 @@ const KNOWN: &[(&str, &[&str])] = &[
     ("linger.ms", &[]),
     ("isolation.level", &["read_committed", "read_uncommitted"]),
     ("cleanup.policy", &["delete", "compact", "compact,delete", "delete,compact"]),
+    ("delete.retention.ms", &[]),
     ("min.insync.replicas", &[]),
     ("replication.factor", &[]),
     ("unclean.leader.election.enable", &["true", "false"]),

@@ -18,6 +18,7 @@ pub(in crate::diagnosis) mod logged_causes;
 mod lookups;
 mod markers;
 pub(in crate::diagnosis) mod misplaced_epochs;
+mod missed_records;
 mod moves;
 pub(in crate::diagnosis) mod patterns;
 mod replicas;
@@ -78,6 +79,7 @@ const RECOGNIZERS: &[(&[A], &[R], Recognizer)] = &[
     (&[A::HwRegression, A::HwViolation, A::ReplicaDivergence, A::TruncationBelowHw], &[], |it| {
         it.inherited_high_watermark()
     }),
+    (&[A::G1a, A::WrongCompaction], &[], |it| it.missed_while_away()),
     (&[], OF_MISSING_MARKER, |it| it.marker_skipped_in_lane()),
     (&[], &[R::HangingTransaction, R::UncommittedRecord], |it| it.deposed_coordinator()),
     (&[], &[R::HangingTransaction], |it| it.marker_for_deleted_topic()),
@@ -106,9 +108,11 @@ const RECOGNIZERS: &[(&[A], &[R], Recognizer)] = &[
     ),
     (&[A::HangingTxn, A::LsoRegression], &[], |it| it.deleted_divergence_unstable()),
     (&[A::StuckReplica], &[], |it| it.deleted_divergence_stuck()),
-    (&[A::ReplicaDivergence, A::InconsistentOffsets, A::IsrInvalid], &[], |it| {
-        it.diverged_follower()
-    }),
+    (
+        &[A::ReplicaDivergence, A::InconsistentOffsets, A::IsrInvalid],
+        &[R::DivergentFollower],
+        |it| it.diverged_follower(),
+    ),
     (&[A::IsrInvalid], &[], |it| it.member_after_unseen_min_isr()),
     (&[A::IsrInvalid], &[], |it| it.member_after_delayed_expansion()),
     (&[A::TruncationBelowHw], &[], |it| it.adopted_high_watermark()),

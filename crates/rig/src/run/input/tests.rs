@@ -33,6 +33,9 @@ fn summary(verdict: &Verdict) -> String {
 const COMPACT: &str = "t:cleanup.policy=compact";
 const HOLE: &str = "1 ack 0 0 a, 3 ack 0 2 c k, 8 read 0 0 a, 9 read 0 2 c";
 const READ: &str = "1 ack 0 0 a, 2 ack 0 1 b, 3 ack 0 2 c, 10 read 0 0 a - x, 15 read 0 1 b - y";
+const REPLACED: &str =
+    "1 ack 0 0 a, 2 ack 0 1 b k, 3 ack 0 2 c k - x, 5 ack 0 4 d, 8 read 0 0 a, 9 read 0 4 d";
+const DELETED: &str = "1 ack 0 0 a k, 2 ack 0 1 - k, 3 ack 0 2 c, 8 read 0 0 a";
 const LOST: &str = "invalid lost-write:1";
 
 #[rustfmt::skip]
@@ -64,6 +67,11 @@ const CASES: &[(&[&str], &str, &str)] = &[
     (&[HOLE, "2 ack 0 1 b other"], COMPACT, LOST),
     (&[HOLE, "2 ack 0 1 b"], COMPACT, "unknown unseen:1"),
     (&[HOLE, "2 ack 0 1 - other"], COMPACT, "valid"),
+    (&[REPLACED, "4 committed - - - - - x, 9 read 0 2 c"], COMPACT, "valid"),
+    (&[REPLACED, "4 aborted - - - - - x"], COMPACT, LOST),
+    (&[DELETED, "9 read 0 2 c"], COMPACT, "invalid wrong-compaction:1"),
+    (&[DELETED, "90000 read 0 2 c"], COMPACT, "valid"),
+    (&[DELETED, "9 read 0 2 c, 4 ack 0 3 d k, 9 read 0 3 d"], COMPACT, "valid"),
     // Transactions.
     (&[HOLE, "2 ack 0 1 b, 4 aborted - - b"], "", "valid"),
     (&[HOLE, "2 ack 0 1 b - - x, 4 aborted - - - - - x"], "", "valid"),
