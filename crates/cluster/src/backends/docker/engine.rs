@@ -1,6 +1,7 @@
 //! A minimal client for the Docker Engine API over a Unix socket.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{env, io};
@@ -10,6 +11,7 @@ use reqwest::{Client, Method, Response, StatusCode, redirect};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use tokio::sync::RwLock;
 use tokio::time::{sleep, timeout};
 
 use super::endpoint::DockerEnv;
@@ -45,6 +47,8 @@ pub struct EngineInfo {
 pub struct Engine {
     info: EngineInfo,
     client: Client,
+    /// Each request that creates something holds a read lock.
+    creations: Arc<RwLock<()>>,
 }
 
 /// The body of a request.
@@ -119,6 +123,7 @@ impl Engine {
             .map_err(|error| broken("create HTTP client", error))?;
         let mut engine = Self {
             client,
+            creations: Arc::default(),
             info: EngineInfo {
                 version: String::new(),
                 api_version: String::new(),
@@ -180,14 +185,31 @@ impl Engine {
         absent(self.get(path, &[]).await.map(Some), None)
     }
 
-    /// Posts `body` and decodes the response.
-    pub(super) async fn create<T: DeserializeOwned>(
+    /// Posts `body` and decodes the response. The engine completes the request even if this future is
+    /// dropped, so a task awaits it for [`Self::await_creations`].
+    pub(super) async fn create<T: DeserializeOwned + Send + 'static>(
         &self,
         path: &str,
         query: &[(&str, &str)],
         body: &Value,
     ) -> Result<T, EngineError> {
-        self.request_json(Method::POST, path, query, Content::Json(body), REQUEST_TIMEOUT).await
+        let pending = Arc::clone(&self.creations).read_owned().await;
+        let (engine, own_path, body) = (self.clone(), path.to_owned(), body.clone());
+        let query: Vec<_> = query.iter().map(|it| (it.0.to_owned(), it.1.to_owned())).collect();
+        let task = tokio::spawn(async move {
+            let (_pending, content) = (pending, Content::Json(&body));
+            let query: Vec<_> = query.iter().map(|it| (&*it.0, &*it.1)).collect();
+            engine.request_json(Method::POST, &own_path, &query, content, REQUEST_TIMEOUT).await
+        });
+        task.await.map_err(|error| EngineError::Broken {
+            request: format!("POST {path}"),
+            reason: error.to_string(),
+        })?
+    }
+
+    /// Waits until no [`Self::create`] of this client or its clones is in progress.
+    pub(super) async fn await_creations(&self) {
+        drop(self.creations.write().await);
     }
 
     /// Sends a POST request without a body. Treats 304 Not Modified as success.

@@ -90,6 +90,7 @@ pub async fn remove_leftovers(engine: &Engine, sweep: Sweep) -> Result<Removed, 
 
 /// Removes all containers, networks and volumes of one run.
 pub(super) async fn remove_run(engine: &Engine, run: &str) -> Result<Removed, EngineError> {
+    engine.await_creations().await;
     remove_labelled(engine, &format!("{}={run}", labels::RUN), |_| true).await
 }
 
@@ -177,11 +178,14 @@ mod tests {
 
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::{UnixListener, UnixStream};
+    use tokio::sync::Notify;
 
     use super::*;
 
     /// State of a mock engine. `late` is a container that is still being created.
+    #[derive(Default)]
     struct MockEngine {
+        creating: Arc<Notify>,
         containers: Vec<&'static str>,
         networks: Vec<&'static str>,
         late: Option<&'static str>,
@@ -215,7 +219,7 @@ mod tests {
 
     async fn serve(mut stream: UnixStream, mock: Arc<Mutex<MockEngine>>) {
         let mut request = Vec::new();
-        while !request.ends_with(b"\r\n\r\n") {
+        while !request.windows(4).any(|it| it == b"\r\n\r\n") {
             if stream.read_buf(&mut request).await.unwrap_or(0) == 0 {
                 return;
             }
@@ -223,18 +227,21 @@ mod tests {
         let request = String::from_utf8_lossy(&request);
         let mut words = request.split(' ');
         let (method, path) = (words.next().unwrap(), words.next().unwrap());
+        if path.contains("/containers/create") {
+            let creating = Arc::clone(&mock.lock().unwrap().creating);
+            creating.notify_one();
+            sleep(Duration::from_millis(200)).await;
+            mock.lock().unwrap().containers.push("created");
+        }
         let body = mock.lock().unwrap().response(method, path);
         let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close";
         let response = format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
         let _ = stream.write_all(response.as_bytes()).await;
     }
 
-    #[tokio::test]
-    async fn container_that_appears_during_sweep_is_removed() {
-        let dir = tempfile::tempdir().unwrap();
-        let socket = dir.path().join("engine.sock");
+    async fn start(dir: &std::path::Path, mock: MockEngine) -> (Engine, Arc<Mutex<MockEngine>>) {
+        let socket = dir.join("engine.sock");
         let listener = UnixListener::bind(&socket).unwrap();
-        let mock = MockEngine { containers: vec!["n1"], networks: vec!["net"], late: Some("n2") };
         let mock = Arc::new(Mutex::new(mock));
         let shared = Arc::clone(&mock);
         tokio::spawn(async move {
@@ -242,7 +249,27 @@ mod tests {
                 tokio::spawn(serve(stream, Arc::clone(&shared)));
             }
         });
-        let engine = Engine::connect_to(&socket).await.unwrap();
+        (Engine::connect_to(&socket).await.unwrap(), mock)
+    }
+
+    #[tokio::test]
+    async fn container_whose_creation_was_interrupted_is_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let (engine, mock) = start(dir.path(), MockEngine::default()).await;
+        let (creating, body) = (Arc::clone(&mock.lock().unwrap().creating), json!({}));
+        tokio::select! {
+            _ = container::create(&engine, "n1", &body) => panic!("it was not interrupted"),
+            () = creating.notified() => {}
+        }
+        assert_eq!(remove_run(&engine, "run").await.unwrap().containers, ["created"]);
+    }
+
+    #[tokio::test]
+    async fn container_that_appears_during_sweep_is_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let (containers, networks) = (vec!["n1"], vec!["net"]);
+        let mock = MockEngine { containers, networks, late: Some("n2"), ..MockEngine::default() };
+        let (engine, mock) = start(dir.path(), mock).await;
         let removed = remove_leftovers(&engine, Sweep::OwnerGone).await.unwrap();
         assert_eq!(removed.containers, ["n1", "n2"]);
         assert_eq!(removed.networks, ["net"]);
