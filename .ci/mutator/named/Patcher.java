@@ -29,8 +29,8 @@ import javassist.NotFoundException;
  * </pre>
  */
 public final class Patcher {
-    private static final Map<String, List<Regression>> SETS =
-        new TreeMap<>(Map.of("development", Development.REGRESSIONS, "held-out", HeldOut.REGRESSIONS));
+    private static final Map<String, List<Regression>> SETS = new TreeMap<>(Map.of(
+        "development", Development.REGRESSIONS, "held-out", HeldOut.REGRESSIONS, "unseen", Unseen.REGRESSIONS));
     private static final List<String> IMPORTS = List.of(
         "mutant", "java.util", "org.apache.kafka.common.protocol", "org.apache.kafka.server.common",
         "org.apache.kafka.server.partition", "org.apache.kafka.server.replica",
