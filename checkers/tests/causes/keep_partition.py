@@ -8,7 +8,11 @@ import json
 import sys
 from typing import Any
 
-GENERAL = ("system", "promise", "run-config", "reported-config", "closing", "decision")
+# A history is rejected without the first six.
+GENERAL = (
+    "header", "system", "promise", "run-config", "record-check", "producer",
+    "reported-config", "closing", "decision",
+)
 FIRST_PROCESS = 1_000_000
 
 

@@ -64,6 +64,7 @@ pub(in crate::diagnosis) fn discarded_records<'a>(
         let loss = Loss { partition, offsets, ..Loss::default() };
         let failover = discard.failover;
         let case = Case {
+            is_compacted: false,
             history,
             logs,
             faults: &[],

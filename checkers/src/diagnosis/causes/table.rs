@@ -135,6 +135,13 @@ causes! {
         title("A replica stayed in the ELR without committed records"),
         rule(),
         parent(Cause::IsrMemberLackedRecords);
+    /// A broker that had crashed stayed in the ISR or the ELR, although it can have lost committed
+    /// records.
+    ElrCrashedMemberKept = "elr.crashed-member-kept",
+        title("A replica stayed eligible after a crash"),
+        rule(),
+        parent(Cause::IsrMemberLackedRecords),
+        replay(Replay::PowerLoss);
     /// A fault damaged a voter's metadata log, and a replica without the records was then elected.
     QuorumDamagedLog = "quorum.damaged-log",
         parent(Cause::LeaderLackedRecords);

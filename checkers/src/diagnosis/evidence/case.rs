@@ -34,6 +34,8 @@ pub(in crate::diagnosis) struct Case<'a> {
     pub(in crate::diagnosis) probes: Vec<&'a Probe>,
     pub(in crate::diagnosis) failover: Failover,
     pub(in crate::diagnosis) course: Course<'a>,
+    /// See [`Timeline::is_compacted`].
+    pub(in crate::diagnosis) is_compacted: bool,
 }
 
 impl<'a> Case<'a> {
@@ -50,8 +52,9 @@ impl<'a> Case<'a> {
         let course = timeline
             .filter(|_| logged.is_none())
             .map_or(Course::Unknown, |it| Course::of(it, loss));
-        let mut case =
-            Self { history, logs, faults, loss, probes, failover: Failover::default(), course };
+        let (failover, is_compacted) =
+            (Failover::default(), timeline.is_some_and(|it| it.is_compacted));
+        let mut case = Self { history, logs, faults, loss, probes, failover, course, is_compacted };
         case.failover = logged.or_else(|| Some(case.dropped()?.failover(loss))).unwrap_or_default();
         case
     }
@@ -164,7 +167,17 @@ impl<'a> Case<'a> {
                 && fault.has_any(effects)
                 && fault.affects(node)
                 && self.is_target_of(fault)
+                && !(fault.only_tears_logs() && self.is_below_damage(fault))
         })
+    }
+
+    /// Returns true if `fault` has reported that each of its nodes kept all of the records.
+    fn is_below_damage(&self, fault: &Fault) -> bool {
+        let kept = |node: &String| {
+            let from = fault.lost_from(node, self.loss.partition);
+            from.zip(self.loss.offsets).is_some_and(|(from, (_, last))| last < from)
+        };
+        fault.nodes().iter().all(kept)
     }
 
     /// Returns false if `fault` acts on another partition.

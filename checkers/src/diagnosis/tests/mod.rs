@@ -1,4 +1,5 @@
 mod applications;
+mod blame;
 mod late_requests;
 mod recorded;
 mod timelines;

@@ -24,6 +24,7 @@ use self::holes::kept_by_recovery;
 use self::logged_elections::{elected_from_elr, elected_from_isr, elected_outside_isr};
 use self::reassignments::elected_after_removal;
 use super::anomalies::client::early_ack;
+use super::anomalies::divergence::untruncated_follower;
 use super::anomalies::transactions::hidden_records;
 use super::replication::elections::{first_broken_rule, unclean_election};
 use crate::diagnosis::causes::Cause;
@@ -62,6 +63,7 @@ const RULES: &[(Rule, Mechanism)] = &[
     (early_ack, Mechanism::Truncated),
     (unclean_election, Mechanism::ElectedOutOfSync),
     (|it| logged(it, logged_elections::unclean_election), Mechanism::ElectedOutOfSync),
+    (kept_by_diverged_member, Mechanism::Truncated),
     (elected_without_log, Mechanism::Truncated),
     (interrupted_start, Mechanism::Truncated),
     (disk_lost_records, Mechanism::Truncated),
@@ -121,6 +123,14 @@ pub(in crate::diagnosis) fn qualified(conclusion: Conclusion, failover: &Failove
         }
         _ => conclusion,
     }
+}
+
+/// Matches if no election dropped the records, but the members had different ones at their offsets.
+/// Consumers then see whichever the current leader has.
+fn kept_by_diverged_member(loss_case: &Case) -> Option<Conclusion> {
+    let Case { history, loss, probes, is_compacted, .. } = loss_case;
+    let (first, _) = loss.offsets.filter(|_| !is_compacted && loss_case.dropped().is_none())?;
+    untruncated_follower(history, probes, first)
 }
 
 fn spoofed_fetch(loss_case: &Case) -> Option<Conclusion> {

@@ -7,6 +7,7 @@
 use history::broker::Election;
 use history::{Effect, Probe};
 
+use super::crashes::SurvivableCrash;
 use super::exposure::{Exposed, Exposure, blame_controller, uncommitted_ns};
 use super::members::{Lack, Member};
 use crate::diagnosis::causes::Cause;
@@ -206,6 +207,11 @@ fn of_member(case: &Case, dropped: &Dropped<'_>, exposure: &Exposure<'_>) -> Opt
     // A replica may lose records outside the ISR, as long as it does not join without them.
     let has_rejoined =
         decided.as_ref().is_some_and(|it| it.cause == Some(Cause::IsrJoinedWithoutRecords));
+    let is_open = decided.as_ref().is_none_or(|it| it.cause == Some(Cause::IsrMemberLackedRecords));
+    let crash = SurvivableCrash::of(case, dropped).filter(|_| is_open);
+    if let Some(conclusion) = crash.and_then(|it| it.kept_member(case, dropped)) {
+        return Some(conclusion);
+    }
     if dropped.had_record() && !has_rejoined {
         return lost_again(case, dropped, node);
     }

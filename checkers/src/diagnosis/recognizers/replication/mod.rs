@@ -11,6 +11,7 @@
 //! | no member, and joined later | a follower joins only with every committed record | the leader |
 //! | no member, and elected | a leader comes from the ISR or the ELR | the controller |
 //! | any, with other records there | a follower truncates what its leader never had | both |
+//! | any, and it crashed | a broker that returns from a crash is no member | the controller |
 //! | any, and it had the record | a committed record is never truncated | that replica |
 //!
 //! Invariant: each cause needs evidence that excludes its siblings. Without that evidence, their
@@ -21,8 +22,10 @@
 //! | a record that an election dropped | `elections.rs` |
 //! | a violation of visibility without a loss | `visibility.rs` |
 //! | a member without a record, for both | `members.rs` |
+//! | a power loss that the cluster had to survive | `crashes.rs` |
 //! | when and how the record was exposed | `exposure.rs` |
 
+pub(in crate::diagnosis) mod crashes;
 pub(in crate::diagnosis) mod elections;
 mod exposure;
 mod members;

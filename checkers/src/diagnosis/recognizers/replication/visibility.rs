@@ -50,6 +50,11 @@ fn illegal_decision(timeline: &Timeline<'_>, example: &Example) -> Option<Conclu
             "kept a replica in the ELR although the ISR was large enough to commit without it",
         ),
         (
+            Rule::UncleanShutdown,
+            Cause::ElrCrashedMemberKept,
+            "kept a replica in the ELR although its broker had crashed and registered again",
+        ),
+        (
             Rule::Election,
             Cause::ElectionOutsideIsr,
             "elected a leader from outside the ISR and the ELR",
