@@ -19,7 +19,8 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "lose-tail",
     heal_name: "start",
     sentence: "Kill the node, and tear a batch near the end of each log of the `queue` topics, as a \
-        power loss can. It takes only records above the recovery point that no flush config can \
+        power loss can. It takes the end of a rolled segment that the kernel shows as unsynced, \
+        or else records above the recovery point that no flush config can \
         have synced. A log that syncs each write loses nothing. If a flush interval leaves open \
         what was synced, the log stays intact and the step fails; use `power-off` there. Healed by \
         restarting the node.",

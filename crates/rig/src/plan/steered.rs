@@ -40,6 +40,8 @@ const FETCH_PERIOD: Duration = Duration::from_millis(750);
 /// A follower whose responses have this delay still fetches three times as fast as clients write.
 const FETCH_DELAY: Duration = Duration::from_millis(250);
 const MIN_FETCH_BYTES: f64 = 1_024.0;
+/// A power loss must meet a rolled segment before the kernel has written that back, after 30 s.
+const SEGMENT_MS: (&str, &str) = ("segment.ms", "10000");
 
 /// The longest that a run continues beyond its time limit to complete its cycle. A cycle ends by
 /// itself, but the clients need a limit.
@@ -190,11 +192,15 @@ impl Plan {
         self.cluster.system.tuning().tolerates_short_timeouts && !self.slow_nodes
     }
 
-    /// Adds the broker configs of a steered run.
+    /// Adds the configs of a steered run.
     pub(super) fn add_steering_configs(&mut self) {
         self.add_short_timeouts();
         if let Some(bytes) = self.fetch_bytes() {
             self.cluster.add_default_config(FETCH_BYTES, &bytes.to_string());
+        }
+        let (name, value) = SEGMENT_MS;
+        if self.may_lose_unsynced() && self.config_override(name).is_none() {
+            self.topic_config.insert(name.to_owned(), value.to_owned());
         }
     }
 

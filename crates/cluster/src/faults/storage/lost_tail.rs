@@ -5,6 +5,10 @@
 //! therefore be missing after a power loss. Of those, the damage starts in the newer half, and among
 //! the last [`MAX_BATCHES`].
 //!
+//! The recovery point is only the broker's claim. If the kernel shows that a rolled segment was not
+//! synced, the last batch of the oldest such segment is damaged instead. A correct broker leaves one
+//! only just after the roll, and then recovers it.
+//!
 //! A flush config syncs without updating the recovery point on disk. A log that syncs each write loses
 //! nothing. One that may have synced some of those batches stays intact too, but is reported, because a
 //! real power loss could take the rest.
@@ -20,6 +24,7 @@ use std::os::unix::fs::FileExt as _;
 use history::{FlushPolicy, Key};
 
 use super::on_disk::{RECOVERY_POINTS, offset_of, segments};
+use super::page_cache::ends_dirty;
 use crate::nodes::node::NodeSpec;
 use crate::shared::batches::{HEADER_BYTES, read_header};
 
@@ -68,7 +73,9 @@ pub(crate) fn lose_tails(
 ) -> io::Result<LostTails> {
     let mut tails = LostTails::default();
     for (key, tear) in keys.iter().zip([Tear::Cut, Tear::Zeroed].into_iter().cycle()) {
-        match lose_tail(node, key, tear, &policies(key))? {
+        // Where the kernel cannot tell, only the recovery point counts.
+        let is_unsynced = |file: &File| ends_dirty(file).unwrap_or(false);
+        match lose_tail(node, key, tear, &policies(key), is_unsynced)? {
             Tail::Synced => {}
             Tail::Undetermined => tails.undetermined.push(key.to_string()),
             Tail::LostFrom(offset) => drop(tails.lost_from.insert(key.to_string(), offset)),
@@ -77,43 +84,63 @@ pub(crate) fn lose_tails(
     Ok(tails)
 }
 
-fn lose_tail(node: &NodeSpec, key: &Key, tear: Tear, policies: &[FlushPolicy]) -> io::Result<Tail> {
+fn lose_tail(
+    node: &NodeSpec,
+    key: &Key,
+    tear: Tear,
+    policies: &[FlushPolicy],
+    is_unsynced: impl Fn(&File) -> bool,
+) -> io::Result<Tail> {
     if policies.last().is_some_and(|it| it.syncs_each_write()) {
         return Ok(Tail::Synced);
     }
     let data = node.log_dir_of(key);
-    let last = match segments(&data.join(key.as_str())) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound && data.is_dir() => None,
-        found => found?.pop(),
+    let mut rolled = match segments(&data.join(key.as_str())) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound && data.is_dir() => Vec::new(),
+        found => found?,
     };
-    let Some((_, path)) = last else { return Ok(Tail::Synced) };
-    let file = OpenOptions::new().read(true).write(true).open(path)?;
+    let open = |path| OpenOptions::new().read(true).write(true).open(path);
+    let Some((_, active)) = rolled.pop() else { return Ok(Tail::Synced) };
+    for (base, path) in rolled {
+        let file = open(path)?;
+        if is_unsynced(&file)
+            && let Some(batch) = newest_batches(&file, base)?.0.pop_back()
+        {
+            return damage(&file, batch, tear);
+        }
+    }
+    let file = open(active)?;
     let recovery_point = offset_of(&data.join(RECOVERY_POINTS), key)?.unwrap_or(0);
-    let Some((batch, end)) = first_lost(&file, recovery_point)? else { return Ok(Tail::Synced) };
+    let (newest, end) = newest_batches(&file, recovery_point)?;
+    let Some(batch) = newest.get(newest.len() / 2) else { return Ok(Tail::Synced) };
     if policies.iter().any(|it| it.may_sync_within(end.abs_diff(recovery_point))) {
         return Ok(Tail::Undetermined);
     }
+    damage(&file, *batch, tear)
+}
+
+fn damage(segment: &File, batch: Extent, tear: Tear) -> io::Result<Tail> {
     let records = batch.position + HEADER_BYTES as u64;
     match tear {
         // A batch that compaction has emptied has only a header.
         Tear::Zeroed if batch.bytes > HEADER_BYTES => {
-            file.write_all_at(&vec![0; batch.bytes - HEADER_BYTES], records)?;
+            segment.write_all_at(&vec![0; batch.bytes - HEADER_BYTES], records)?;
         }
-        Tear::Zeroed | Tear::Cut => file.set_len(batch.position + batch.bytes as u64 / 2)?,
+        Tear::Zeroed | Tear::Cut => segment.set_len(batch.position + batch.bytes as u64 / 2)?,
     }
     Ok(Tail::LostFrom(batch.first_offset))
 }
 
-/// Returns the batch to tear, and the log end offset.
-fn first_lost(segment: &File, recovery_point: i64) -> io::Result<Option<(Extent, i64)>> {
-    let (length, mut position, mut end) = (segment.metadata()?.len(), 0, recovery_point);
+/// Returns the last batches that start at offset `from` or later, and their end offset.
+fn newest_batches(segment: &File, from: i64) -> io::Result<(VecDeque<Extent>, i64)> {
+    let (length, mut position, mut end) = (segment.metadata()?.len(), 0, from);
     let (mut newest, mut header) = (VecDeque::new(), [0; HEADER_BYTES]);
     while position + HEADER_BYTES as u64 <= length {
         segment.read_exact_at(&mut header, position)?;
         // The kill may have interrupted a write.
         let whole = read_header(&header).filter(|(_, bytes)| position + *bytes as u64 <= length);
         let Some((mark, bytes)) = whole else { break };
-        if mark.first >= recovery_point {
+        if mark.first >= from {
             if newest.len() == 2 * MAX_BATCHES {
                 newest.pop_front();
             }
@@ -122,7 +149,7 @@ fn first_lost(segment: &File, recovery_point: i64) -> io::Result<Option<(Extent,
         }
         position += bytes as u64;
     }
-    Ok(newest.get(newest.len() / 2).map(|batch| (*batch, end)))
+    Ok((newest, end))
 }
 
 #[cfg(test)]
@@ -156,7 +183,7 @@ mod tests {
         fs::write(&segment, &before).unwrap();
         let checkpoint = format!("0\n1\nt 0 {recovery_point}\n");
         fs::write(node.data_dir().join(RECOVERY_POINTS), checkpoint).unwrap();
-        let lost = lose_tail(&node, &Key::from("t-0"), tear, policies).unwrap();
+        let lost = lose_tail(&node, &Key::from("t-0"), tear, policies, |_| true).unwrap();
         (lost, before, fs::read(segment).unwrap())
     }
 
@@ -197,6 +224,38 @@ mod tests {
         let bytes = expected.len() / 4;
         expected[2 * bytes + HEADER_BYTES..3 * bytes].fill(0);
         assert_eq!((lost, after), (Tail::LostFrom(2), expected));
+    }
+
+    #[test]
+    fn oldest_unsynced_rolled_segment_is_torn_whatever_the_recovery_point_claims() {
+        // The segments have 1 to 4 batches, and the last one is active.
+        for (unsynced, expected) in
+            [(&[2, 3, 4][..], Tail::LostFrom(2)), (&[3], Tail::LostFrom(5)), (&[4], Tail::Synced)]
+        {
+            let dir = tempfile::tempdir().unwrap();
+            let node = NodeSpec::sample(1, dir.path());
+            let log = node.data_dir().join("t-0");
+            fs::create_dir_all(&log).unwrap();
+            for offsets in [0..1, 1..3, 3..6, 6..10] {
+                let path = log.join(format!("{:020}.log", offsets.start));
+                let batches: Vec<_> = offsets.flat_map(|it| batch(mark(it, it, 0, 0), 9)).collect();
+                fs::write(path, batches).unwrap();
+            }
+            fs::write(node.data_dir().join(RECOVERY_POINTS), "0\n1\nt 0 10\n").unwrap();
+            let bytes = batch(mark(0, 0, 0, 0), 9).len() as u64;
+            let is_unsynced =
+                |it: &File| unsynced.contains(&(it.metadata().unwrap().len() / bytes));
+            let tail = lose_tail(&node, &Key::from("t-0"), Tear::Cut, &[], is_unsynced);
+            assert_eq!(tail.unwrap(), expected, "{unsynced:?}");
+        }
+    }
+
+    #[test]
+    fn synced_segment_is_never_dirty() {
+        let mut file = tempfile::tempfile().unwrap();
+        io::Write::write_all(&mut file, &[7; 9_000]).unwrap();
+        file.sync_data().unwrap();
+        assert!(!matches!(ends_dirty(&file), Ok(true)));
     }
 
     #[test]
