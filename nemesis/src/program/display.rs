@@ -100,6 +100,7 @@ impl Display for Action {
             Self::Read(key) => write!(f, "read {key}"),
             Self::Load(on) => write!(f, "load {}", word(*on, "on", "off")),
             Self::Writes(on) => write!(f, "writes {}", word(*on, "on", "off")),
+            Self::Transactions(on) => write!(f, "transactions {}", word(*on, "on", "off")),
             Self::AwaitProgress(Duration::ZERO) => f.write_str("await progress"),
             Self::AwaitProgress(due) => write!(f, "await progress at {}", time(*due)),
             Self::FaultStep(step) => step.fmt(f),

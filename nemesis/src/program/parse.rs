@@ -285,6 +285,8 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         ["load", "off"] => Action::Load(false),
         ["writes", "on"] => Action::Writes(true),
         ["writes", "off"] => Action::Writes(false),
+        ["transactions", "on"] => Action::Transactions(true),
+        ["transactions", "off"] => Action::Transactions(false),
         ["reassign", key, "to", rest @ ..] => Action::Reassign(key_of(key)?, nodes(rest)?),
         ["cancel", "reassign", key] => Action::CancelReassign(key_of(key)?),
         ["create", "user", name] => Action::User((*name).to_owned(), true),

@@ -54,6 +54,10 @@ const CLIENTS: &[Row] = &[
         "pauses or resumes that workload's producers; its consumers continue",
     ),
     (
+        &["transactions off", "transactions on"],
+        "makes that workload end its transactions and begin no more, or resumes them",
+    ),
+    (
         &["lanes 0", "lanes 1 over 3s"],
         "runs this phase of every `[[lane]]` concurrently, at once or spread over this time. Each \
          phase must run once, in order",

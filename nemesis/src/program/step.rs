@@ -348,6 +348,8 @@ pub enum Action {
     Load(bool),
     /// Resumes or pauses the workload's writes.
     Writes(bool),
+    /// Resumes the workload's transactions, or ends the open ones and begins no more.
+    Transactions(bool),
     /// Restarts the program's clock, and stops it at this time until every workload has made
     /// progress.
     AwaitProgress(Duration),

@@ -155,6 +155,7 @@ fn actions(key: &Key, nodes: &[Selector], time: Duration, count: u8, flag: bool)
         Action::Read(key()),
         Action::Load(flag),
         Action::Writes(flag),
+        Action::Transactions(flag),
         Action::AwaitProgress(time),
         Action::Ensure(UpgradeStep::Upgrade(NodeName::new(1))),
         Action::Ensure(UpgradeStep::Downgrade(NodeName::new(2))),

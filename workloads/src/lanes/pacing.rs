@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use history::lane::Step;
+use history::lane::{ProducerKind, Step};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::lane::Lane;
@@ -26,19 +26,36 @@ pub(super) struct Pace<'a> {
     pub(super) stagger: f64,
     pub(super) is_over: Condition<'a>,
     pub(super) is_paused: Condition<'a>,
+    /// While true, the lane commits its transaction, and skips the steps that would begin one.
+    pub(super) holds_transactions: Condition<'a>,
 }
 
 impl<'a> Pace<'a> {
     /// Returns the pace of a phase without pauses.
     pub(super) fn until(is_over: Condition<'a>) -> Self {
-        Self { spread: Duration::ZERO, stagger: 0.0, is_over, is_paused: &|| false }
+        let never = &|| false;
+        Self {
+            spread: Duration::ZERO,
+            stagger: 0.0,
+            is_over,
+            is_paused: never,
+            holds_transactions: never,
+        }
     }
+}
+
+const fn adds_to_transaction(step: &Step) -> bool {
+    matches!(
+        step,
+        Step::Produce { producer: ProducerKind::Transactional, .. }
+            | Step::Commit { transactional: true, .. }
+    )
 }
 
 impl Lane {
     /// Runs `steps`. Returns the phase's deadline if none was skipped.
     pub(super) async fn run_steps(&mut self, steps: &[Step], pace: Pace<'_>) -> Option<Deadline> {
-        let Pace { spread, stagger, is_over, is_paused } = pace;
+        let Pace { spread, stagger, is_over, is_paused, holds_transactions } = pace;
         self.unavailable.clear();
         let sleep_ms =
             steps.iter().map(|it| if let Step::Sleep { ms } = it { u64::from(*ms) } else { 0 });
@@ -47,16 +64,24 @@ impl Lane {
         let (started, bursts) = (Instant::now(), steps.len().div_ceil(BURST) as f64);
         for (index, step) in steps.iter().enumerate() {
             let due = started + spread.mul_f64(((index / BURST) as f64 + stagger) / bursts);
-            while Instant::now() < due && !is_over() {
-                sleep_until(due.min(Instant::now() + POLL_INTERVAL)).await;
-            }
-            while is_paused() && !is_over() {
-                sleep(POLL_INTERVAL).await;
+            while !is_over() {
+                if holds_transactions() && self.transactions.open.is_some() {
+                    Box::pin(self.witness().watch(self.end_transaction(true))).await;
+                }
+                if Instant::now() < due {
+                    sleep_until(due.min(Instant::now() + POLL_INTERVAL)).await;
+                } else if is_paused() {
+                    sleep(POLL_INTERVAL).await;
+                } else {
+                    break;
+                }
             }
             if is_over() || deadline.expiry().is_some() {
                 return None;
             }
-            self.witness().watch(self.execute(step.clone())).await;
+            if !(holds_transactions() && adds_to_transaction(step)) {
+                self.witness().watch(self.execute(step.clone())).await;
+            }
         }
         Some(deadline)
     }

@@ -191,10 +191,12 @@ impl Lanes {
         let (started, count) = (Instant::now(), lanes.len());
         let is_over = &|| stop.is_stopped() || started.elapsed() >= duration;
         let is_paused = &|| self.context.writes_paused.load(Ordering::Relaxed);
+        let holds_transactions = &|| self.context.transactions_paused.load(Ordering::Relaxed);
         let spread = duration.div_f64(self.phases().max(1) as f64);
         let mut work = Vec::new();
         for (number, (lane, plan)) in lanes.iter_mut().zip(self.plans.iter()).enumerate() {
-            let pace = Pace { spread, stagger: number as f64 / count as f64, is_over, is_paused };
+            let stagger = number as f64 / count as f64;
+            let pace = Pace { spread, stagger, is_over, is_paused, holds_transactions };
             work.push(async move {
                 for (ordinal, steps) in (1_usize..).zip(&plan.phases) {
                     // Reading whole logs at doubling intervals keeps the history linear.

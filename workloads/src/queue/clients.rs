@@ -66,6 +66,7 @@ impl QueueClients {
             partitions: Arc::new(PartitionTable::new(&keys)),
             closing: BackgroundClose::default(),
             writes_paused: Arc::default(),
+            transactions_paused: Arc::default(),
             expected_duration: Duration::MAX,
             suites: Arc::default(),
             failure: Arc::default(),
@@ -174,6 +175,11 @@ impl QueueClients {
     /// Sets whether [`run`](Self::run) skips its scheduled sends. Consumers are unaffected.
     pub fn hold_writes(&self, hold: bool) {
         self.context().writes_paused.store(hold, Ordering::Relaxed);
+    }
+
+    /// Sets whether the other workloads begin no transactions.
+    pub fn hold_transactions(&self, hold: bool) {
+        self.context().transactions_paused.store(hold, Ordering::Relaxed);
     }
 
     /// Returns the live counters, which all phases update.

@@ -48,14 +48,16 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    /// Sleeps for `time`, and while writes are paused. Returns false if the workload has ended.
+    /// Sleeps for `time`, and while writes or transactions are paused. Returns false if the workload
+    /// has ended.
     pub(super) fn sleep(&self, mut time: Duration) -> bool {
         loop {
             let left = self.end.saturating_duration_since(Instant::now());
             if self.stop.wait(time.min(left)) || time >= left {
                 return false;
             }
-            if !self.context.writes_paused.load(Ordering::Relaxed) {
+            let Context { writes_paused, transactions_paused, .. } = &self.context;
+            if ![writes_paused, transactions_paused].iter().any(|it| it.load(Ordering::Relaxed)) {
                 return true;
             }
             time = RESTART_BACKOFF;

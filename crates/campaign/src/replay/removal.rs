@@ -68,7 +68,11 @@ fn prior(step: &Step) -> f64 {
         Action::Configure(_, name, value) if name == "retention.ms" && value == "-1" => 1.0,
         _ if is_fault(step) => 0.4,
         // The end of a run heals and waits for the recovery too.
-        Action::HealAll | Action::ExpectRecovery(_) | Action::Writes(_) | Action::ElectAll => 0.08,
+        Action::HealAll
+        | Action::ExpectRecovery(_)
+        | Action::Writes(_)
+        | Action::Transactions(_)
+        | Action::ElectAll => 0.08,
         _ => 0.2,
     }
 }
@@ -108,7 +112,11 @@ fn with_dependents(steps: &[Step], mut removed: Positions) -> Positions {
             removed.insert(index);
         }
         let is_passive = match step.action {
-            Action::Await(..) | Action::Wait(_) | Action::Probe | Action::Writes(_) => true,
+            Action::Await(..)
+            | Action::Wait(_)
+            | Action::Probe
+            | Action::Writes(_)
+            | Action::Transactions(_) => true,
             // A new cluster has its preferred leaders.
             Action::ElectAll => !has_fault,
             _ => is_expectation,

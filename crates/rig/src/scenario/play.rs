@@ -305,6 +305,7 @@ impl Workload for Player<'_> {
             Action::Load(true) => self.start_load().await?,
             Action::Load(false) => self.stop_load().await?,
             Action::Writes(on) => self.clients.hold_writes(!on),
+            Action::Transactions(on) => self.clients.hold_transactions(!on),
             Action::Await(it, limit) => return self.wait_for(step, scope, it, *limit).await,
             Action::Expect(it, limit) => return self.expect_within(step, scope, it, *limit).await,
             Action::ExpectFor(it, time) => return self.expect_for(step, scope, it, *time).await,

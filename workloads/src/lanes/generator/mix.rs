@@ -3,8 +3,8 @@
 //! The kinds follow the choices that the protocol gives a client, a topic's owner and an operator.
 //! Every broker leads a partition of each, so a fault on any broker meets all of them.
 //!
-//! Like the presets, they keep apart what together triggers a known defect of Kafka. No rule avoids
-//! `skipped-marker`, because the coordinator retries a marker long after the client's request.
+//! Like the presets, they keep apart what together triggers a known defect of Kafka. The episodes avoid
+//! `skipped-marker`, by pausing transactions while a partition may have no leader.
 //!
 //! | rule | avoids, in `docs/findings/` |
 //! |---|---|
@@ -12,10 +12,13 @@
 //! | lookups use a topic that has one segment and loses no record | `empty-timestamp-lookup`, `lost-timestamp` |
 //! | only a topic with `min.insync.replicas=1` and no compaction moves, and no move replaces another | `empty-elr-member`, `compacted-epoch-start`, `replaced-reassignment` |
 //! | a recreated topic has no configs, and `min.insync.replicas` never changes | `inherited-topic-configs`, `erased-elr` |
+//! | a recreated topic stays empty until the brokers' next checkpoint | `inherited-high-watermark` |
 //! | no request of a transaction is delayed, and one that overlaps ends its producer epoch | `delayed-end-txn` |
 //! | the members of a group agree on their protocol and assignor | `migration-during-rebalance`, `endless-rebalance` |
 
-use history::lane::{Codec, DelayedApi, GroupProtocol, LanePlan, ProducerKind, RecordShape, Step};
+use history::lane::{
+    Codec, Configs, DelayedApi, GroupProtocol, LanePlan, ProducerKind, RecordShape, Step,
+};
 use rand::RngExt as _;
 
 use super::presets::{
@@ -28,6 +31,8 @@ use crate::lanes::values::{CODECS, ConfigChoices};
 use crate::shared::rng::stream;
 
 const HOUR_MS: i32 = 3_600_000;
+/// More than the default of `replica.high.watermark.checkpoint.interval.ms`.
+const CHECKPOINT_MS: u16 = 5_500;
 
 const READ: &[StepType] = &[|it| Step::Read {
     partition: it.partition,
@@ -146,6 +151,39 @@ const TRANSACTIONS: &[&[StepType]] = &[
 const TRANSACTIONAL: Theme =
     Theme { setup: &[init_transactions::<true>], sequences: TRANSACTIONS, ..IDEMPOTENT };
 
+/// Reads the end of the log with `read_committed`, from the leader and from any replica.
+const READ_STABLE: [StepType; 2] = [
+    |_| Step::Read { partition: 0, percent: 99, committed: true, max_bytes: i32::MAX },
+    |it| Step::ReadReplica { partition: 0, broker: it.any_broker(), percent: 99, committed: true },
+];
+
+/// Mixes transactions with writes that do not wait for replication, on a single partition. Other kinds
+/// wait for a stalled partition, or write to another one.
+///
+/// A lane pauses after every fourth step. If the followers stall in the first pause, an uncommitted
+/// record precedes the next transaction. If they do in the second, its marker is uncommitted. The last
+/// stable offset must pass neither.
+const TXN_MIXED: Theme = Theme {
+    create: single_partition::<0>,
+    setup: &[init_transactions::<true>, PRODUCE[0], PRODUCE[0]],
+    sequences: &[&[
+        LEADER_ONLY[0],
+        IN_TXN[0],
+        READ_STABLE[0],
+        READ_STABLE[1],
+        LEADER_ONLY[0],
+        END_TXN[1],
+        READ_STABLE[0],
+        READ_STABLE[1],
+    ]],
+    per_phase: 4,
+    ..IDEMPOTENT
+};
+
+fn single_partition<const LEADER: u8>(_: &mut Generator) -> Step {
+    Step::Create { replicas: vec![vec![LEADER, LEADER + 1, LEADER + 2]], configs: Configs::new() }
+}
+
 const KINDS: &[(&str, Theme)] = &[
     // Producers. The Java client and franz-go are idempotent, and batch across partitions.
     ("idempotent", IDEMPOTENT),
@@ -250,6 +288,9 @@ const KINDS: &[(&str, Theme)] = &[
             ..TRANSACTIONAL
         },
     ),
+    ("txn-mixed-1", TXN_MIXED),
+    ("txn-mixed-2", Theme { create: single_partition::<1>, ..TXN_MIXED }),
+    ("txn-mixed-3", Theme { create: single_partition::<2>, ..TXN_MIXED }),
     // Topics.
     ("rolled", ROLLED),
     ("compacted", COMPACTED),
@@ -392,8 +433,14 @@ const KINDS: &[(&str, Theme)] = &[
                 READ_END,
                 READ,
                 READ_REPLICA,
-                &[IDEMPOTENT.create],
+                PRODUCE,
+                PRODUCE,
+                PRODUCE,
+                READ_END,
+                READ,
+                &[IDEMPOTENT.create, |_| Step::Sleep { ms: CHECKPOINT_MS }],
             ],
+            per_phase: 8,
             ..IDEMPOTENT
         },
     ),
@@ -480,7 +527,8 @@ impl Generator {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use std::collections::{BTreeMap, BTreeSet};
+    use std::iter::repeat;
 
     use super::*;
 
@@ -490,8 +538,13 @@ mod tests {
 
     #[test]
     fn each_of_three_brokers_leads_every_kind_with_distinct_followers() {
-        for lane in (0..10).flat_map(|seed| generate_mix(seed, 1)) {
+        let mut kinds = BTreeMap::<_, Vec<Vec<u8>>>::new();
+        for (seed, lane) in (0..10).flat_map(|it| repeat(it).zip(generate_mix(it, 1))) {
             let Step::Create { replicas, .. } = &lane.phases[0][0] else { panic!("{lane:?}") };
+            let kind = if lane.name.contains("txn-mixed") { "txn-mixed" } else { &lane.name };
+            kinds.entry((seed, kind.to_owned())).or_default().extend(replicas.clone());
+        }
+        for replicas in kinds.values() {
             let brokers = |all: &[u8]| all.iter().map(|it| it % 3).collect::<BTreeSet<_>>().len();
             assert_eq!(brokers(&replicas.iter().map(|it| it[0]).collect::<Vec<_>>()), 3);
             assert!(replicas.iter().all(|it| brokers(it) == it.len()), "{replicas:?}");
@@ -508,7 +561,10 @@ mod tests {
             let replaces_move = (steps(&lane).zip(steps(&lane).skip(1)))
                 .any(|(a, b)| b.name() == "reassign" && a.name() != "cancel-reassignment");
             let is_recreated = steps(&lane).filter(|it| it.name() == "create").count() > 1;
+            let writes_at_once = (steps(&lane).zip(steps(&lane).skip(1)).skip(1))
+                .any(|(a, b)| a.name() == "create" && *b != Step::Sleep { ms: CHECKPOINT_MS });
             let is_triggered = has("delay")
+                || writes_at_once
                 || replaces_move
                 || (has("lookup") && (has("delete-records") || sets("segment.ms")))
                 || (moves && (sets("cleanup.policy") || !sets(MIN_ISR)))
