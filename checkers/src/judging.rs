@@ -64,8 +64,8 @@ pub fn judge(history: &History, options: &Options<'_>) -> Verdict {
 }
 
 fn with_stats(history: &History, &Options { custom, allow, .. }: &Options<'_>) -> Verdict {
-    let work =
-        || parallel::join(|| analyze(history), || catch(|| risky_states::risky_states(history)));
+    let coverage = || (risky_states::risky_states(history), risky_states::combinations(history));
+    let work = || parallel::join(|| analyze(history), || catch(coverage));
     let ((findings, stats), risky_states) = match catch(|| parallel::with_pool(history, work)) {
         Ok(results) => results,
         Err(panic) => return crashed(Verdict::default(), "version-order", &*panic),
@@ -74,7 +74,7 @@ fn with_stats(history: &History, &Options { custom, allow, .. }: &Options<'_>) -
     event_times::set_example_times(&mut verdict, history);
     verdict.episodes.clone_from(&history.episodes);
     match risky_states {
-        Ok(risky_states) => verdict.situations = risky_states,
+        Ok(covered) => (verdict.situations, verdict.combinations) = covered,
         Err(panic) => verdict = crashed(verdict, "situations", &*panic),
     }
     match stats {

@@ -12,6 +12,7 @@
 
 mod application;
 mod black_box;
+mod combinations;
 mod fact;
 mod operations;
 mod outages;
@@ -28,6 +29,7 @@ use history::risky_state::RiskyState;
 
 use crate::verdict::situation_report::SituationReport;
 pub(crate) use application::shows_work;
+pub(crate) use combinations::combinations;
 pub use tracker::RiskyStateTracker;
 
 /// Reports each risky state that `history` could show, by name. Those of replication need probes.

@@ -49,6 +49,8 @@ struct Fields {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     situations: BTreeMap<String, SituationReport>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    combinations: BTreeMap<String, SituationReport>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     episodes: BTreeMap<String, bool>,
     stats: Stats,
     #[serde(default, skip_serializing_if = "Option::is_none")]

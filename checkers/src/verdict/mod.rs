@@ -143,6 +143,8 @@ pub struct Verdict {
     pub lanes: Vec<LaneReport>,
     /// The risky states that the history could show, by name. They do not affect `valid`.
     pub situations: BTreeMap<String, SituationReport>,
+    /// The same for the combinations of a follower's state and an event.
+    pub combinations: BTreeMap<String, SituationReport>,
     /// Whether each kind of episode of a steered run was completed. It does not affect `valid`.
     pub episodes: BTreeMap<String, bool>,
     /// Operation counts, latencies and fault windows.

@@ -8,6 +8,7 @@
 #![forbid(unsafe_code)]
 
 mod clients;
+pub mod combination;
 mod event;
 mod expiry;
 pub mod fault;

@@ -20,7 +20,7 @@ use rig::run::store::{RunDir, TestFile, near};
 
 use self::brief::brief_report;
 use self::invalid::invalid_summary;
-use self::rows::{Named, risky_state_rows};
+use self::rows::{Named, coverage_rows};
 use self::stats::stats_report;
 use crate::Notices;
 use crate::explain::{Diagnosis, diagnose_run, diagnosis_report};
@@ -207,7 +207,7 @@ pub fn verdict_report(
     for (label, row) in summary_rows(verdict) {
         let _ = writeln!(text, "  {label:<12} {row}");
     }
-    text += &risky_state_rows(verdict, if shown == Shown::All { Named::All } else { Named::Fewer });
+    text += &coverage_rows(verdict, if shown == Shown::All { Named::All } else { Named::Fewer });
     let mut anomalies: Vec<_> = verdict.anomalies.iter().collect();
     anomalies.sort_by_key(|(name, anomaly)| rank(name, anomaly));
     let is_consequence = |name: &String| {

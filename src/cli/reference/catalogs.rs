@@ -7,6 +7,7 @@ use checkers::{ANOMALIES, Class};
 use checkers::{clause_of, definition_of};
 use cluster::kafka::FAULT_FRIENDLY;
 use cluster::relay::{ClientApi, ErrorCode, Message, Side};
+use history::combination::{FollowerState, PartitionEvent};
 use history::lane::Operation;
 use history::risky_state::RiskyState;
 use nemesis::{FaultKind, NodeTarget, PartitionKind};
@@ -115,6 +116,8 @@ pub(super) fn risky_states() -> String {
     };
     let operations =
         Operation::ALL.iter().map(|it| [code([it.name()]), it.description().to_owned()]);
+    let states = FollowerState::ALL.iter().map(|it| [code([it.name()]), it.meaning().to_owned()]);
+    let events = PartitionEvent::ALL.iter().map(|it| [code([it.name()]), it.meaning().to_owned()]);
     format!(
         "# Risky states\n\nThe states in which replication or an application is at risk. A \
          [verdict](../verdict.md#risky-states) lists those that its history shows. A node has \
@@ -123,11 +126,15 @@ pub(super) fn risky_states() -> String {
          [another system](../systems.md#the-default-run).\n\n{}\n## Applications\n\nA kill, stop or partition counts \
          only if the application has had an output since the previous faults ended.\n\n{}\n## Operations\n\n\
          Each state of replication forms a [pair](../verdict.md#risky-states) with each of these \
-         requests of lanes.\n\n{}",
+         requests of lanes.\n\n{}\n## Combinations\n\nEach state of a follower forms a \
+         [combination](../verdict.md#combinations) with each event, except that a lone leader has \
+         no `election` or `reassignment`.\n\n{}\n{}",
         risky_states(RiskyState::is_of_replication),
         risky_states(RiskyState::is_black_box),
         risky_states(RiskyState::is_of_application),
-        table(["operation", "request"], operations)
+        table(["operation", "request"], operations),
+        table(["state", "evidence"], states),
+        table(["event", "evidence"], events)
     )
 }
 

@@ -88,6 +88,8 @@ pub(crate) struct Decisions<'a> {
     pub(crate) departures: Vec<Departure<'a>>,
     /// When each broker registered a process, in order.
     pub(crate) registrations: BTreeMap<i32, Vec<Bounds>>,
+    /// The event of each change of a broker's registration, and whether it left the broker active.
+    activity: BTreeMap<i32, Vec<(u64, bool)>>,
     pub(crate) gap: Option<Gap>,
     /// Every decision before this time is in the record.
     pub(crate) known_until_ns: u64,
@@ -143,16 +145,23 @@ impl<'a> Decisions<'a> {
             }
             break;
         }
-        let Replay { mut partitions, departures, registrations, .. } = replay;
+        let Replay { mut partitions, departures, registrations, activity, .. } = replay;
         for record in partitions.values_mut().flatten() {
             record.is_complete = gap.is_none() || record.deleted.is_some();
             record.known_until_ns = record.deleted.map_or(known_until_ns, |it| it.earliest_ns);
         }
-        Self { partitions, departures, registrations, gap, known_until_ns }
+        Self { partitions, departures, registrations, activity, gap, known_until_ns }
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &PartitionRecord<'a>> {
         self.partitions.values().flatten()
+    }
+
+    /// Returns false if the decisions before the event `index` had `broker` unregistered, fenced or in
+    /// controlled shutdown.
+    pub(crate) fn is_active_before(&self, broker: i32, index: u64) -> bool {
+        let changes = self.activity.get(&broker).map_or(&[][..], Vec::as_slice);
+        changes[..changes.partition_point(|it| it.0 < index)].last().is_some_and(|it| it.1)
     }
 
     /// Returns the record of `partition`, as brokers name it. An empty `topic_id` matches only if the

@@ -40,6 +40,7 @@ pub(super) struct Replay<'a> {
     pub(super) partitions: BTreeMap<&'a str, Vec<PartitionRecord<'a>>>,
     pub(super) departures: Vec<Departure<'a>>,
     pub(super) registrations: BTreeMap<i32, Vec<Bounds>>,
+    pub(super) activity: BTreeMap<i32, Vec<(u64, bool)>>,
     /// The partitions of each existing topic.
     topics: BTreeMap<&'a str, BTreeSet<&'a str>>,
     brokers: BTreeMap<i32, Registration>,
@@ -76,6 +77,10 @@ impl<'a> Replay<'a> {
                 Change::Broker(state) => self.register(at, *state, &batch),
                 Change::Unregistered { id } => _ = self.brokers.remove(id),
             }
+        }
+        for id in &batch.changed {
+            let is_active = self.is_active(*id);
+            self.activity.entry(*id).or_default().push((at.index, is_active));
         }
         let current = reconfigured.into_iter().flat_map(|topic| self.current(topic));
         let outdated = current.filter(|it| it.configs != self.configs.of(it.value));

@@ -14,7 +14,7 @@ use crate::findings::State;
 use crate::reporting::{
     Item, Report, Reported, RunCounts, Section, Standing, duration_text, pair_items, section_of,
 };
-use crate::result::{Outcome, RecordCounts};
+use crate::result::{Outcome, RecordCounts, RiskyStateCounts};
 
 /// The most untested test cases that the report names for one reason. Its details have all.
 const MAX_NAMED_CASES: usize = 5;
@@ -209,13 +209,19 @@ impl Summary<'_> {
                 .detail("raise --budget, or remove --time-limit from the suite")
             }));
         }
-        for (system, counts) in &self.risky_states {
-            let (missed, all) = (counts.missed().len(), counts.total());
-            items.extend((missed > 0).then(|| {
-                Item::new(format!("{missed} of {all} risky states were not reached on {system}"))
-            }));
+        for (name, by_system) in self.coverage() {
+            for (system, counts) in by_system {
+                let (missed, all) = (counts.missed().len(), counts.total());
+                items.extend((missed > 0).then(|| {
+                    Item::new(format!("{missed} of {all} {name} were not reached on {system}"))
+                }));
+            }
         }
         items
+    }
+
+    const fn coverage(&self) -> [(&'static str, &BTreeMap<&str, RiskyStateCounts>); 2] {
+        [("risky states", &self.risky_states), ("combinations", &self.combinations)]
     }
 
     fn skipped_checks(&self) -> Vec<Item> {
@@ -248,15 +254,17 @@ impl Summary<'_> {
             let item = Item::new(format!("{}, seed {}", it.case, it.seed)).detail(&it.detail);
             item.field("rerun", &it.command)
         });
-        let risky_states =
-            self.risky_states.iter().filter_map(|(system, counts)| counts.item(system));
+        let [risky_states, combinations] = self.coverage().map(|(name, by_system)| {
+            Section::new(name, by_system.iter().filter_map(|(system, counts)| counts.item(system)))
+        });
         let mut details = vec![
             cases,
             Section::new("test cases without a verdict", untested),
             Section::new("runs without a verdict", unknown),
             Section::new("skipped checks", self.skipped_checks()),
             section_of(&self.known_issues),
-            Section::new("risky states", risky_states),
+            risky_states,
+            combinations,
             Section::new(
                 "shards",
                 self.frame.shards.iter().map(|shard| Item::new(shard.describe())),

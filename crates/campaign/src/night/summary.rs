@@ -49,6 +49,9 @@ pub struct Summary<'a> {
     /// The risky states that the runs reached, by system.
     #[serde(rename = "situations")]
     pub(super) risky_states: BTreeMap<&'a str, RiskyStateCounts>,
+    /// The combinations of a follower's state and an event that they covered, by system.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) combinations: BTreeMap<&'a str, RiskyStateCounts>,
     /// The episodes that the steered runs completed, by system.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) episodes: BTreeMap<&'a str, RiskyStateCounts>,
@@ -206,6 +209,8 @@ pub fn summary<'a>(
     let group = |select: fn(&Entry) -> Vec<Finding>| defects(cases, tonight, &frame, select);
     let mut episodes = by_system(cases, tonight, |it| &it.episodes);
     episodes.retain(|_, counts| !counts.is_empty());
+    let mut combinations = by_system(cases, tonight, |it| &it.combinations);
+    combinations.retain(|_, counts| !counts.reached().is_empty());
     Summary {
         outcome: outcome(tonight, &frame.attempts, is_complete),
         defects: Defects {
@@ -221,6 +226,7 @@ pub fn summary<'a>(
         entries: tonight.len(),
         classes: classes(&tonight.iter().chain(&frame.attempts).collect::<Vec<_>>()),
         risky_states: by_system(cases, tonight, |it| &it.risky_states),
+        combinations,
         episodes,
         pairs: pairs(cases, tonight),
         too_few_risky_states,

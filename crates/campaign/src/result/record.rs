@@ -49,6 +49,8 @@ pub(crate) struct Assessment {
     #[serde(skip_serializing_if = "RiskyStateCounts::is_empty")]
     #[serde(rename = "situations")]
     pub(crate) risky_states: RiskyStateCounts,
+    #[serde(skip_serializing_if = "RiskyStateCounts::is_empty")]
+    pub(crate) combinations: RiskyStateCounts,
     /// The completed episodes of a steered run, and with 0 the omitted ones.
     #[serde(skip_serializing_if = "RiskyStateCounts::is_empty")]
     pub(crate) episodes: RiskyStateCounts,

@@ -58,6 +58,7 @@ pub(crate) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
             complete_undecided(run, &mut verdict);
         }
         result.assessment.risky_states.include(&verdict.situations);
+        result.assessment.combinations.include(&verdict.combinations);
         result.assessment.episodes = RiskyStateCounts::of_episodes(&verdict.episodes);
         result.assessment.pairs.add(&Pairs::of(&verdict.situations));
         result.assessment.records += RecordCounts::of(&verdict);

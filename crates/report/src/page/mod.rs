@@ -38,6 +38,7 @@ use checkers::diagnosis::history_lines::source_of;
 use checkers::{CheckReport, Example, SHORTAGE, SituationReport, Validity, times_of};
 use cluster::Syntax;
 use episodes::{Episode, episodes};
+use history::combination::{FollowerState, PartitionEvent};
 use history::risky_state::RiskyState;
 use known::Description;
 use lanes::{Lanes, lanes};
@@ -87,6 +88,24 @@ struct Header {
     overview: Option<Screen>,
 }
 
+/// The axes of the table of combinations, each entry with its meaning, and its cells by name.
+#[derive(Serialize)]
+struct Combinations<'a> {
+    states: Vec<(&'static str, &'static str)>,
+    events: Vec<(&'static str, &'static str)>,
+    cells: &'a BTreeMap<String, SituationReport>,
+}
+
+impl<'a> Combinations<'a> {
+    fn of(verdict: &'a checkers::Verdict) -> Self {
+        Self {
+            states: FollowerState::ALL.iter().map(|it| (it.name(), it.meaning())).collect(),
+            events: PartitionEvent::ALL.iter().map(|it| (it.name(), it.meaning())).collect(),
+            cells: &verdict.combinations,
+        }
+    }
+}
+
 /// The JSON data embedded in the page.
 #[derive(Serialize)]
 struct Data<'a> {
@@ -106,6 +125,7 @@ struct Data<'a> {
     /// The name, description and result of each risky state.
     #[serde(rename = "situations")]
     risky_states: Vec<(&'a str, &'static str, &'a SituationReport)>,
+    combinations: Combinations<'a>,
     facts: &'a [(String, String)],
     started_at: &'a Option<String>,
     command: &'a str,
@@ -234,6 +254,7 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
         ]
         .into(),
         checks: &verdict.checks,
+        combinations: Combinations::of(verdict),
         risky_states: risky_states.collect(),
         facts: &header.facts,
         started_at: &header.started_at,

@@ -674,20 +674,41 @@ function terms(parent) {
   if (run.terms.length > 0) parent.append(element("h2", {}, "Terms"), summaryList(run.terms));
 }
 
-/* Lists the situations in the order in which they were reached. A button shows each in the plots. */
-function situations(parent) {
-  if (run.situations.length === 0) return;
-  const reveal = ({ time_ns, partition }) => {
-    const at = time_ns / 1e9;
+/* Returns a button that shows the first evidence of a risky state or a combination in the plots. */
+function firstEvidence({ index, time_ns, partition }) {
+  const at = time_ns / 1e9;
+  const reveal = () => {
     selected = { from: at, to: at };
     drawPartition(partition);
     setRange(at - 6, at + 3);
     document.getElementById("time").scrollIntoView();
   };
+  return element("button", { title: "History line " + (index + 1), onclick: reveal }, seconds(at));
+}
+
+/* Shows the table of a follower's states and the events, with the time at which each was covered. */
+function combinations(parent) {
+  const { states, events, cells } = run.combinations;
+  const covered = Object.values(cells).filter((cell) => cell.reached).length;
+  if (covered === 0) return;
+  const label = (kind, [name, title]) => element(kind, { title }, name);
+  const content = (cell) => (cell === undefined ? "" : cell.reached ? firstEvidence(cell) : "not covered");
+  const row = (state) => element("tr", {}, label("td", state), ...events.map(([event]) => element("td", {}, content(cells[state[0] + "/" + event]))));
+  const heads = element("tr", {}, element("th", {}, "follower"), ...events.map((event) => label("th", event)));
+  parent.append(
+    element("h2", {}, "Combinations: " + covered + " of " + Object.keys(cells).length + " covered"),
+    element("p", { class: "hint" }, "When each event first met a follower in each state. Longer runs and other seeds cover the others."),
+    element("div", { class: "wide" }, element("table", { class: "list" }, element("thead", {}, heads), element("tbody", {}, ...states.map(row)))),
+  );
+}
+
+/* Lists the situations in the order in which they were reached. */
+function situations(parent) {
+  if (run.situations.length === 0) return;
   const reached = run.situations.filter(([, , result]) => result.reached).sort((a, b) => a[2].index - b[2].index);
   const missed = run.situations.filter(([, , result]) => !result.reached);
   const rows = [...reached, ...missed].map(([name, description, result]) => {
-    const when = result.reached ? element("button", { title: "History line " + (result.index + 1), onclick: () => reveal(result) }, seconds(result.time_ns / 1e9)) : "not reached";
+    const when = result.reached ? firstEvidence(result) : "not reached";
     return element("tr", result.reached ? {} : { class: "missed" }, ...[name, description, when, result.partition].map((cell) => element("td", {}, cell)));
   });
   const heads = element("tr", {}, ...["state", "meaning", "first reached", "partition"].map((cell) => element("th", {}, cell)));
@@ -736,6 +757,7 @@ function show(data) {
   descriptions(document.getElementById("known"));
   terms(document.getElementById("terms"));
   situations(document.getElementById("situations"));
+  combinations(document.getElementById("combinations"));
   drawAll();
   tables(document.getElementById("tables"));
   // A URL fragment such as #lost-write opens that anomaly.

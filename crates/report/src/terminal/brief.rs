@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use checkers::Class;
 use checkers::Verdict;
 
-use super::rows::{Named, list_row, risky_state_rows, row};
+use super::rows::{Named, coverage_rows, list_row, row};
 use super::stats::{by_kind, fault_table, operation_table, stalls};
 use crate::permissions::occurrences;
 use crate::plain_text::wrapped;
@@ -43,10 +43,8 @@ pub(super) fn brief_report(verdict: &Verdict, max_lines: usize) -> String {
 fn summary(verdict: &Verdict, omitted: Omission) -> String {
     let stats = &verdict.stats;
     let mut text = rows(verdict, omitted);
-    text += &risky_state_rows(
-        verdict,
-        if omitted < Omission::Names { Named::Fewer } else { Named::None },
-    );
+    text +=
+        &coverage_rows(verdict, if omitted < Omission::Names { Named::Fewer } else { Named::None });
     let list = |label: &str, counts: Vec<(&String, u64)>| match counts.len() {
         0 => String::new(),
         kinds if omitted >= Omission::Names => {

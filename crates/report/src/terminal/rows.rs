@@ -1,6 +1,7 @@
 //! The labelled rows of a terminal report.
 
 use checkers::{Pairs, Verdict};
+use history::combination::{Combination, FollowerState, PartitionEvent};
 
 use crate::plain_text::sanitized;
 
@@ -38,8 +39,43 @@ pub(super) enum Named {
     All,
 }
 
+/// Formats what a run has tested. Its combinations replace risky states that were all reached.
+pub(super) fn coverage_rows(verdict: &Verdict, named: Named) -> String {
+    let (all, is_full) = (&verdict.combinations, verdict.situations.values().all(|it| it.reached));
+    let covered = all.values().filter(|it| it.reached).count();
+    let of_states = risky_state_rows(verdict, named);
+    if covered == 0 {
+        return of_states;
+    }
+    let count = format!("{covered} of {} covered (a follower's state, and an event)", all.len());
+    let count = row("combinations", &count);
+    match named {
+        Named::All => of_states + &count + &combination_table(verdict),
+        Named::Fewer | Named::None if is_full => count,
+        Named::Fewer => of_states + &count,
+        Named::None => of_states,
+    }
+}
+
+/// Marks each combination as covered or not, with one row for each state.
+fn combination_table(verdict: &Verdict) -> String {
+    let width = FollowerState::ALL.iter().map(|it| it.name().len()).max().unwrap_or(0);
+    let line = |label: &str, cell: &dyn Fn(PartitionEvent) -> &'static str| {
+        let cells =
+            PartitionEvent::ALL.iter().map(|it| format!("{:1$}", cell(*it), it.name().len()));
+        format!("    {label:width$}  {}\n", cells.collect::<Vec<_>>().join(" ").trim_end())
+    };
+    let rows = FollowerState::ALL.iter().map(|&state| {
+        line(state.name(), &|event| {
+            let report = verdict.combinations.get(&Combination { state, event }.to_string());
+            report.map_or("", |it| if it.reached { "yes" } else { "-" })
+        })
+    });
+    line("", &PartitionEvent::name) + &rows.collect::<String>()
+}
+
 /// Formats the risky states that a run reached. A run without faults is not expected to reach any.
-pub(super) fn risky_state_rows(verdict: &Verdict, named: Named) -> String {
+fn risky_state_rows(verdict: &Verdict, named: Named) -> String {
     let all = &verdict.situations;
     let (reached, missed): (Vec<_>, Vec<_>) = all.keys().partition(|name| all[*name].reached);
     if all.is_empty() || (reached.is_empty() && verdict.stats.fault_windows.is_empty()) {

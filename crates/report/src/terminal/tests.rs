@@ -115,6 +115,24 @@ fn full_report_has_every_fault_with_all_its_links_and_every_stalled_partition() 
 }
 
 #[test]
+fn combinations_replace_risky_states_that_were_all_reached_and_full_report_has_their_table() {
+    let mut verdict = verdict(1);
+    let cells = json!({
+        "behind/leader-crash": { "reached": true }, "behind/leader-fenced": { "reached": false },
+    });
+    verdict.combinations = serde_json::from_value(cells).unwrap();
+    for reached in [true, false] {
+        verdict.situations =
+            serde_json::from_value(json!({ "a": { "reached": reached } })).unwrap();
+        let text = report(&verdict, false);
+        assert!(text.contains("  combinations 1 of 2 covered"), "{text}");
+        assert_eq!(text.contains("risky states"), !reached, "{text}");
+    }
+    let text = report(&verdict, true);
+    assert!(text.contains("\n    behind               yes                          -\n"), "{text}");
+}
+
+#[test]
 fn summary_names_the_fewer_risky_states_and_full_report_names_all() {
     let mut verdict = verdict(1);
     for (reached, all, expected) in [

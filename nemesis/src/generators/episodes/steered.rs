@@ -2,7 +2,8 @@
 //!
 //! Each episode builds a dangerous state, probes it, and then injects the fault that would turn a
 //! broken rule into a loss. It starts with an `aim` step, by which the interpreter chooses the next
-//! episode during the run (`interpreter/steering.rs`). A cycle has every episode once.
+//! episode during the run (`interpreter/steering.rs`). A cycle has every recipe once, and the
+//! next few combinations of the table (`table.rs`), whose order the seed decides.
 //!
 //! The roles come from one busy partition: `L` leads it, `F` is next in the replica order, and `G`
 //! holds the other replicas. Faults affect whole nodes and links, so the other partitions meet the
@@ -26,6 +27,7 @@
 mod elections;
 mod membership;
 mod storage;
+mod table;
 #[cfg(test)]
 mod tests;
 
@@ -34,6 +36,7 @@ use std::time::Duration;
 use cluster::NodeName;
 use cluster::relay::Message;
 use history::Key;
+use history::combination::Combination;
 use history::lane::CriticalMoment;
 use history::risky_state::RiskyState;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
@@ -65,6 +68,9 @@ const REACTION_MS: u64 = 3_000;
 const RESTART_MS: u64 = 30_000;
 /// Largest `replica.lag.time.max.ms` whose expiry is worth waiting for.
 const MAX_AWAITED_LAG_MS: u64 = 10_000;
+
+/// The number of the table's episodes in a cycle.
+const COMBINATIONS_PER_CYCLE: usize = 2;
 
 /// Time for the lanes in a state that a timeout would end, on fast nodes and on others.
 const BRIEF_PHASE_MS: [u64; 2] = [300, 800];
@@ -146,15 +152,28 @@ pub fn steered_episodes(
     if !config.warm_up.is_zero() {
         steps.push(Action::Wait(config.warm_up).into());
     }
+    let mut table: Vec<_> = Combination::all().filter(|it| table::applies(*it, config)).collect();
+    table.shuffle(rng);
+    let mut table = table.into_iter().cycle();
+    let mut add = |aim: Action, build: &dyn Fn(&mut Steered<'_>), rng: &mut ChaCha8Rng| {
+        let Some(focus) = steered.focuses.choose(rng) else { return };
+        let mut episode = Steered { last_id, ..Steered::new((config, steered), focus, rng) };
+        episode.build(build);
+        steps.push(aim.into());
+        steps.append(&mut episode.base.steps);
+        last_id = episode.last_id;
+    };
     for _ in 0..cycles {
         recipes.shuffle(rng);
         for recipe in &recipes {
-            let Some(focus) = steered.focuses.choose(rng) else { break };
-            steps.push(Action::Aim(recipe.aims.to_vec(), Some(recipe.name.to_owned())).into());
-            let mut episode = Steered { last_id, ..Steered::new((config, steered), focus, rng) };
-            episode.build(recipe);
-            steps.append(&mut episode.base.steps);
-            last_id = episode.last_id;
+            let aim = Action::Aim(recipe.aims.to_vec(), Some(recipe.name.to_owned()));
+            add(aim, &recipe.build, rng);
+        }
+        // A run completes each name, so those of every cycle must be the same.
+        for (number, cell) in (1..=COMBINATIONS_PER_CYCLE).zip(&mut table) {
+            let aim =
+                Action::Aim(vec![table::aim(cell.state)], Some(format!("combination {number}")));
+            add(aim, &|it| table::build(it, cell), rng);
         }
     }
     Program { steps }
@@ -182,7 +201,7 @@ pub(crate) fn announced_episode(
     let focus = steered.focuses.choose(rng)?;
     let mut episode =
         Steered { moments: Some(Vec::new()), ..Steered::new((config, steered), focus, rng) };
-    episode.build(recipe);
+    episode.build(&recipe.build);
     let (steps, roles) = (episode.base.steps, focus.replicas.clone());
     Some(AnnouncedEpisode { steps, roles, moments: episode.moments? })
 }
@@ -214,6 +233,7 @@ struct Steered<'a> {
     last_id: u64,
     /// The moments so far. `None` if no lanes wait for them.
     moments: Option<Vec<CriticalMoment>>,
+    has_paused_transactions: bool,
 }
 
 impl<'a> Steered<'a> {
@@ -225,12 +245,19 @@ impl<'a> Steered<'a> {
         let (partition, followers) = (&focus.partition, vec!["F", "G"]);
         let (steps, undo) = (Vec::new(), Vec::new());
         let base = Episode { config, partition, followers, rng, steps, undo };
-        Self { base, config: steered, focus, last_id: 0, moments: None }
+        Self {
+            base,
+            config: steered,
+            focus,
+            last_id: 0,
+            moments: None,
+            has_paused_transactions: false,
+        }
     }
 
-    fn build(&mut self, recipe: &Recipe) {
+    fn build(&mut self, build: &dyn Fn(&mut Steered<'_>)) {
         self.begin();
-        (recipe.build)(self);
+        build(self);
         self.recover();
     }
 
@@ -281,6 +308,23 @@ impl<'a> Steered<'a> {
         self.base.push(Action::Writes(false));
         self.base.push(Action::ExpectRecovery(limit));
         self.base.push(Action::Writes(true));
+        if std::mem::take(&mut self.has_paused_transactions) {
+            self.base.push(Action::Transactions(true));
+        }
+    }
+
+    /// Ends the open transactions before faults that can leave a partition without a leader. Kafka
+    /// would skip their markers (`docs/findings/skipped-marker.md`). A round is meant to reach that.
+    fn pause_transactions(&mut self) {
+        if self.moments.is_none() {
+            self.has_paused_transactions = true;
+            self.base.push(Action::Transactions(false));
+            self.sleep(WRITES_MS);
+        }
+    }
+
+    fn reassign(&mut self, replicas: impl Nodes) {
+        self.base.attempt(Action::Reassign(self.focus.partition.clone(), replicas.selectors()));
     }
 
     fn inject(&mut self, fault: &Candidate) -> Injected {

@@ -54,6 +54,7 @@ pub(super) const RECIPES_OF_ROUNDS: &[Recipe] = &[Recipe {
 /// `G` must commit nothing (R19), report no latest offset (R34) and not admit `F` (R4, R5). When it
 /// fails too, `F` must not be elected (R29, R30).
 fn replicas_fail_in_turn(it: &mut Steered<'_>) {
+    it.pause_transactions();
     let fenced = it.fence("F");
     it.dwell(Away(F));
     it.sleep(WRITES_MS);
@@ -148,6 +149,7 @@ fn crashed_leader_returns(it: &mut Steered<'_>) {
 /// and fails too, so it returns with an epoch that `G` never had (R21 to R23).
 fn two_leaders_fail(it: &mut Steered<'_>) {
     it.base.bind(&["C"], Selector::Controller);
+    it.pause_transactions();
     it.settle();
     let stall = it.inject(&replication("L", "F").hold());
     it.commit_unnoticed(&stall, "F");

@@ -93,6 +93,7 @@ fn lagging_follower_is_elected(it: &mut Steered<'_>) {
         it.base.then_expect(it.base.of(IsrHas, "F"), it.base.config.lag_ms + EXPECTATION_MS);
         it.heal(&slow);
     }
+    it.pause_transactions();
     let last = it.focus.mirror.as_ref().unwrap_or(&it.focus.partition).clone();
     let is_in_sync = IsrHas(last.clone(), "F".selectors());
     it.base.try_await(is_in_sync.clone(), REACTION_MS);

@@ -6,7 +6,7 @@
 use cluster::relay::Message;
 use history::risky_state::RiskyState as S;
 
-use super::super::faults::{Nodes, block, on, requests};
+use super::super::faults::{Nodes as _, block, on, requests};
 use super::{
     ALWAYS, REACTION_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS, heartbeats, replication,
 };
@@ -49,6 +49,7 @@ fn last_replica_crashes(it: &mut Steered<'_>) {
     it.inject(&on(Stop, "L"));
     it.recover();
     it.elect_preferred();
+    it.pause_transactions();
     it.settle();
     it.inject(&replication("L", ("F", "G")).drop());
     it.inject(&heartbeats(("F", "G")).drop());
@@ -88,11 +89,11 @@ fn truncated_leader_is_elected_again(it: &mut Steered<'_>) {
 /// preferred replica, but must not be elected (R29). `L` must stay a replica until `F` is in sync, and
 /// `G` must complete the reassignment as its successor (R35).
 fn leader_fails_during_reassignment(it: &mut Steered<'_>) {
-    reassign(it, ("L", "G"));
+    it.reassign(("L", "G"));
     it.base.then_await(it.base.of(IsrIs, ("L", "G")), REACTION_MS);
     it.sleep(WRITES_MS);
     let stall = it.inject(&replication(("L", "G"), "F").hold());
-    reassign(it, ("F", "G"));
+    it.reassign(("F", "G"));
     it.probe();
     let fenced = it.inject(&heartbeats("L").drop());
     // A refused election is retried for about as long as it takes to fence a slow node.
@@ -105,10 +106,6 @@ fn leader_fails_during_reassignment(it: &mut Steered<'_>) {
     it.heal(&fenced);
     it.base.try_await(it.base.of(IsrIs, ("F", "G")), RESTART_MS);
     it.probe();
-    reassign(it, ("L", ("F", "G")));
+    it.reassign(("L", ("F", "G")));
     it.base.then_await(it.base.of(IsrHas, "L"), RESTART_MS);
-}
-
-fn reassign(it: &mut Steered<'_>, replicas: impl Nodes) {
-    it.base.attempt(Action::Reassign(it.focus.partition.clone(), replicas.selectors()));
 }

@@ -21,6 +21,44 @@ fn cycle(config: &EpisodeConfig, has_fast_nodes: bool) -> Program {
     steered_episodes(config, &steered, 1, &mut ChaCha8Rng::seed_from_u64(1))
 }
 
+/// Returns enough cycles for the whole table.
+fn all_cycles(config: &EpisodeConfig) -> Program {
+    let cycles = Combination::all().count().div_ceil(COMBINATIONS_PER_CYCLE) as u64;
+    steered_episodes(config, &steered(config, true), cycles, &mut ChaCha8Rng::seed_from_u64(1))
+}
+
+#[test]
+fn cycles_have_an_episode_for_each_combination_before_they_repeat_one() {
+    let program = all_cycles(&config(3));
+    let blocks = program.steps.chunk_by(|_, next| next.aims().is_none());
+    let of_table = blocks.filter(|it| it[0].to_string().contains("named combination"));
+    // The IDs of faults differ between any two episodes.
+    let actions = |block: &[Step]| {
+        let kept = block[1..].iter().filter(|it| !matches!(it.action, Action::Heal(_)));
+        kept.map(|it| it.action.to_string()).collect::<Vec<_>>()
+    };
+    assert_eq!(of_table.map(actions).collect::<BTreeSet<_>>().len(), Combination::all().count());
+    assert_eq!(program.to_string().parse(), Ok(program));
+}
+
+#[test]
+fn each_episode_resumes_the_transactions_that_it_pauses_and_a_round_pauses_none() {
+    let config = config(3);
+    let switches = |steps: &[Step]| -> Vec<bool> {
+        let switch =
+            |it: &Step| if let Action::Transactions(on) = it.action { Some(on) } else { None };
+        steps.iter().filter_map(switch).collect()
+    };
+    let steps = all_cycles(&config).steps;
+    let all: BTreeSet<_> = steps.split(|it| it.aims().is_some()).map(switches).collect();
+    assert_eq!(all, [vec![], vec![false, true]].into());
+    for aim in aims((&config, &steered(&config, true))) {
+        let rng = &mut ChaCha8Rng::seed_from_u64(1);
+        let episode = announced_episode((&config, &steered(&config, true)), aim, rng).unwrap();
+        assert!(switches(&episode.steps).is_empty(), "{aim:?}");
+    }
+}
+
 #[test]
 fn only_a_round_runs_lanes_at_the_moments_and_never_inside_a_chain_of_steps() {
     let config = config(3);
@@ -57,7 +95,10 @@ fn former_leader_truncates_on_the_response_to_a_retry() {
 #[test]
 fn cycle_aims_at_every_risky_state_with_distinct_episodes() {
     let steps = cycle(&config(3), true).steps;
-    let aims: Vec<_> = steps.iter().filter_map(Step::aims).collect();
+    let names: Vec<_> = steps.iter().filter_map(Step::block_name).collect();
+    assert_eq!(BTreeSet::from_iter(&names).len(), names.len());
+    let mut aims: Vec<_> = steps.iter().filter_map(Step::aims).collect();
+    aims.truncate(names.len() - COMBINATIONS_PER_CYCLE);
     assert_eq!(BTreeSet::from_iter(&aims).len(), aims.len());
     let of_cluster = RiskyState::ALL.iter().filter(|it| it.is_of_replication());
     assert_eq!(BTreeSet::from_iter(&aims.concat()), of_cluster.collect());
@@ -96,7 +137,7 @@ fn delayed_follower_is_expected_in_the_isr_only_after_it_has_caught_up() {
 
 #[test]
 fn episode_that_loses_data_crashes_no_other_node_and_every_move_is_undone() {
-    let steps = cycle(&config(3), true).steps;
+    let steps = all_cycles(&config(3)).steps;
     for episode in steps.split(|step| step.aims().is_some()) {
         let faults: Vec<_> = episode.iter().filter_map(Step::fault).collect();
         let crashes = faults.iter().filter(|it| it.has_effect(history::Effect::Crash)).count();
@@ -104,8 +145,13 @@ fn episode_that_loses_data_crashes_no_other_node_and_every_move_is_undone() {
         let last_move = episode.iter().rfind(|it| matches!(it.action, Action::Reassign(..)));
         assert!(last_move.is_none_or(|it| it.to_string() == "try reassign t-0 to L,F,G"));
     }
-    let moves = |min_isr| cycle(&EpisodeConfig { min_isr, ..config(3) }, true).to_string();
-    assert!(moves(2).contains("try reassign") && !moves(3).contains("try reassign"));
+    let removes_replica = |min_isr| {
+        let program = all_cycles(&EpisodeConfig { min_isr, ..config(3) });
+        program
+            .actions()
+            .any(|it| matches!(it, Action::Reassign(_, replicas) if replicas.len() < 3))
+    };
+    assert!(removes_replica(2) && !removes_replica(3));
 }
 
 #[test]
