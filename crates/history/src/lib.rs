@@ -56,7 +56,7 @@ pub use fault::effect::Effect;
 pub use imported::broker;
 pub use imported::client_entries::{ClientComplaint, ClientSymptom};
 pub use imported::log_entries::{
-    Complaint, Disposition, LogLevel, LogMessages, OtherLines, OtherMessage, Symptom,
+    Complaint, Disposition, LogLevel, LogMessages, OtherLines, OtherMessage, Recurrence, Symptom,
 };
 pub use imported::source;
 pub use imported::source::SOURCE;

@@ -31,6 +31,8 @@ pub(crate) enum Detected {
     ClientLog(ClientLog),
     /// The log of an application, without such rows.
     ClientText,
+    /// The log of this server, which is not Kafka.
+    OtherProduct(&'static str),
     Broker(FileKind),
     /// The file cannot be imported, for this reason.
     Unrelated(&'static str),
@@ -105,6 +107,12 @@ pub(crate) fn detect(file: &dyn Source, options: &Options) -> Result<Detected, I
     let head = head_lines(file)?;
     let layout = layout(&head, options, bytes.len() == HEAD_BYTES);
     let has_records = layout.is_ok_and(|layout| has_records(&head, layout));
+    if options.format.is_none()
+        && let Some(product) = broker::other_product(file, &bytes)?
+        && !may_have_client(&bytes, &head)
+    {
+        return Ok(Detected::OtherProduct(product));
+    }
     if let Some(kind) = broker {
         let is_table = layout.is_ok_and(|layout| names_topic(&head, layout, options));
         if !is_table && !head.iter().any(|line| is_client_event(line)) {
@@ -130,6 +138,12 @@ pub(crate) fn detect(file: &dyn Source, options: &Options) -> Result<Detected, I
         Err(Detected::UnknownText) if is_excerpt => Detected::Broker(FileKind::ServerLog),
         Err(other) => other,
     })
+}
+
+/// Returns true if a server's log may also have the entries or records of a client.
+fn may_have_client(bytes: &[u8], head: &[String]) -> bool {
+    let survey = Survey::of(bytes);
+    survey.has_client || records_among_messages(head, survey) == Records::Likely
 }
 
 /// Returns true if most of the first pairs of bytes are an ASCII character and a zero.

@@ -67,8 +67,13 @@ impl<'a> Incident<'a> {
                 self.events.read(file, kind)?
             }
             Detected::ClientText => {
-                let summary = self.events.read_client_log(file)?;
+                let mut summary = self.events.read_client_log(file, None)?;
+                summary.other_product.take_if(|_| self.options.log_kind.is_some());
                 SourceFile { format: CLIENT_TEXT.to_owned(), ..summary }
+            }
+            Detected::OtherProduct(product) => {
+                let summary = self.events.read_client_log(file, Some(product))?;
+                SourceFile { format: format!("log of {product}"), ..summary }
             }
         };
         self.first.get_or_insert(file);

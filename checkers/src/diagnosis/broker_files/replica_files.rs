@@ -42,7 +42,7 @@ pub struct Comparison {
     pub diverge_at: Option<i64>,
 }
 
-/// A transaction that has no marker in any imported segment.
+/// A transaction that has no marker in any imported segment, or that a tool lists as hanging.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct OpenTransaction {
     pub partition: String,
@@ -51,12 +51,15 @@ pub struct OpenTransaction {
     pub first_offset: i64,
     /// The first offset of the partition's oldest open transaction.
     pub last_stable_offset: i64,
-    /// The time from its first record to the newest record of any segment.
+    /// The time from its first record to the newest record of any segment. If it `is_reported`, the
+    /// time since its last record.
     pub age_ms: Option<i64>,
-    /// True if it is older than the default `transaction.max.timeout.ms`.
+    /// True if it is older than the default `transaction.max.timeout.ms`, or `is_reported`.
     pub is_hanging: bool,
+    /// True if `kafka-transactions find-hanging` listed it.
+    pub is_reported: bool,
     #[serde(skip)]
-    event: u64,
+    pub(super) event: u64,
 }
 
 /// Returns `None` if no segment of `partition` was imported.
@@ -190,6 +193,7 @@ pub(in crate::diagnosis) fn open_transactions(
                 last_stable_offset: first_offset,
                 age_ms,
                 is_hanging: age_ms > Some(MAX_TRANSACTION_MS),
+                is_reported: false,
                 event,
             })
         })
@@ -203,14 +207,19 @@ pub(in crate::diagnosis) fn open_transactions(
 impl OpenTransaction {
     /// Returns a finding unless the transaction may still have been in progress.
     pub(in crate::diagnosis) fn risk(&self) -> Option<Risk> {
-        let age = duration(self.age_ms.filter(|_| self.is_hanging)?.unsigned_abs());
+        let (basis, evidence, condition) = if self.is_reported {
+            (Basis::Observed, "kafka-transactions lists as hanging".to_owned(), "")
+        } else {
+            let age = duration(self.age_ms.filter(|_| self.is_hanging)?.unsigned_abs());
+            let evidence = format!("is {age} older than later records");
+            (Basis::Inferred, evidence, ", unless a later segment has its marker")
+        };
         let text = format!(
-            "Producer {} has an open transaction from offset {}, which is {age} older \
-             than later records. It holds back the last stable offset, so read_committed consumers \
-             stop at offset {}, unless a later segment has its marker.",
+            "Producer {} has an open transaction from offset {}, which {evidence}. It holds back \
+             the last stable offset, so read_committed consumers stop at offset {}{condition}.",
             self.producer_id, self.first_offset, self.last_stable_offset
         );
-        let conclusion = Conclusion::new(Cause::TransactionMissingMarker, Basis::Inferred, text);
+        let conclusion = Conclusion::new(Cause::TransactionMissingMarker, basis, text);
         let diagnosis = conclusion
             .citing([self.event])
             .into_diagnosis("open-transaction", Some(&self.partition));

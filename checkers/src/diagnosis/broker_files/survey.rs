@@ -51,6 +51,7 @@ pub(in crate::diagnosis) fn survey<'a>(
     let from_logs = risks.len();
     let comparison = compare(logs, partition, &mut risks);
     let transactions = open_transactions(partition, logs.of(partition));
+    let transactions = described::with_hanging(partition, logs.of(partition), transactions);
     risks.extend(transactions.iter().find_map(OpenTransaction::risk));
     risks.extend(described::risks(partition, logs.of(partition)));
     risks.extend(tables.iter().flat_map(|it| commit_risks(it, partition)));

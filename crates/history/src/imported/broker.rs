@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::client_entries::ClientComplaint;
-use super::log_entries::{Complaint, LogMessages, OtherLines};
+use super::log_entries::{Complaint, LogMessages, OtherLines, Recurrence};
 use crate::replicas::fetched::BatchMark;
 
 /// Event name (`f`) of a [`BrokerEvent`].
@@ -257,6 +257,16 @@ pub enum BrokerChange {
     ClientComplaint(Box<ClientComplaint>),
     ClientMessages(Box<LogMessages>),
     OtherLines(Box<OtherLines>),
+    Recurrence(Box<Recurrence>),
+    /// The heading of the output of `kafka-transactions find-hanging`.
+    TransactionSearch,
+    /// A row of that output. `idle_ms` is the time since the producer's last write to the partition.
+    HangingTransaction {
+        producer_id: i64,
+        producer_epoch: i16,
+        first_offset: i64,
+        idle_ms: Option<i64>,
+    },
 }
 
 /// The kind of a [`BrokerChange::SegmentDamage`].

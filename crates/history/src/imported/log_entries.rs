@@ -1,5 +1,7 @@
 //! What the warnings, errors and other complaints in a broker's log amount to.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// The level of a log entry, least severe first. `Debug` includes `TRACE`.
@@ -63,6 +65,32 @@ pub struct LogMessages {
     pub is_foreign: bool,
 }
 
+/// A run of unrecognized entries of one node, with the same template and root exception. At `INFO`,
+/// they say that the node waits. Its event has the time and line of the earliest.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Recurrence {
+    pub level: LogLevel,
+    /// This and the next three fields are as in [`LogMessages`].
+    pub template: String,
+    pub exception: Option<String>,
+    pub example: String,
+    pub detail: Option<String>,
+    pub count: u64,
+    /// The number of entries if each burst counts as one.
+    pub rounds: u64,
+    /// The time from the earliest entry to the latest.
+    pub span_ns: u64,
+    /// The first partitions that the entries name, each with its number of entries.
+    pub partitions: BTreeMap<String, u64>,
+}
+
+impl Recurrence {
+    /// A longer pause ends a run. It allows for tasks that a broker runs every 10 minutes.
+    pub const MAX_PAUSE_NS: u64 = 15 * 60 * 1_000_000_000;
+    /// Fewer rounds may be unrelated incidents.
+    pub const MIN_ROUNDS: u64 = 5;
+}
+
 /// The lines of all logs that are neither a known message, nor a warning or error.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct OtherLines {
@@ -122,6 +150,8 @@ pub enum Symptom {
     /// The active controller handled an event too late.
     ControllerOverloaded,
     ZookeeperUnreachable,
+    /// The process, or the one in `subject`, was paused or blocked. `meaning` is the predicate.
+    Stalled,
     /// A connection to node `number` failed.
     PeerUnreachable,
     /// A request reached a node that is not the leader, coordinator or active controller.
@@ -191,6 +221,9 @@ pub struct Complaint {
     /// What the values in the message mean, as a clause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub meaning: Option<String>,
+    /// The longest time for which an entry says that the node had been paused, blocked or cut off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stalled_ms: Option<u64>,
 }
 
 impl Complaint {
@@ -205,6 +238,7 @@ impl Complaint {
             detail: String::new(),
             subject: None,
             meaning: None,
+            stalled_ms: None,
         }
     }
 

@@ -63,6 +63,10 @@ pub struct SourceFile {
     pub skipped: BTreeMap<String, SkippedRows>,
     /// The columns that supplied each field.
     pub columns: BTreeMap<String, Vec<String>>,
+    /// Set for a log in which no entry is recognizably from Kafka or one of its clients: the product
+    /// that wrote it, or empty if that is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_product: Option<String>,
 }
 
 /// The rows of a file that were skipped for one reason.

@@ -1,7 +1,8 @@
 //! Turns the entries of an application's log into events, and accounts for each of them.
 //!
 //! Processes are told apart by their source and ID, so that an entry can get the only group of its
-//! process. An entry without a time has that of the previous one.
+//! process. An entry without a time has that of the previous one. The entries of another server get
+//! no meaning, since its words and error codes describe no client.
 
 use std::io;
 
@@ -44,15 +45,30 @@ struct Scanner<'a> {
     file: SourceFile,
     cursors: FxHashMap<String, Cursor>,
     processes: u32,
+    is_other_product: bool,
+    /// True if an entry is recognizably a Kafka client's.
+    has_client: bool,
     /// The first failure to write an event.
     result: io::Result<()>,
 }
 
 /// Reads one file, and returns its summary without a format.
-pub(super) fn read(logs: &mut Logs, file: &dyn Source) -> Result<SourceFile, ImportError> {
+pub(super) fn read(
+    logs: &mut Logs,
+    file: &dyn Source,
+    product: Option<&str>,
+) -> Result<SourceFile, ImportError> {
     let summary = SourceFile { name: file.name().to_owned(), ..SourceFile::default() };
     let cursors = FxHashMap::default();
-    let mut scanner = Scanner { logs, file: summary, cursors, processes: 0, result: Ok(()) };
+    let mut scanner = Scanner {
+        logs,
+        file: summary,
+        cursors,
+        processes: 0,
+        is_other_product: product.is_some(),
+        has_client: false,
+        result: Ok(()),
+    };
     let (mut assembly, mut count) = (Assembly::default(), 0);
     rows::read(file, |number, row| {
         count += 1;
@@ -61,10 +77,11 @@ pub(super) fn read(logs: &mut Logs, file: &dyn Source) -> Result<SourceFile, Imp
         scanner.result.as_ref().map_err(failed).copied()
     })?;
     assembly.finish(&mut |source, entry| scanner.add(source, &entry));
-    let Scanner { logs, file: mut summary, result, .. } = scanner;
+    let Scanner { logs, file: mut summary, result, has_client, .. } = scanner;
     let flushed = result.and_then(|()| logs.ledger.flush(&mut logs.spool));
     flushed.map_err(|error| file_error(file, error))?;
     count_irrelevant(&mut summary, count);
+    summary.other_product = product.or((!has_client).then_some("")).map(str::to_owned);
     Ok(summary)
 }
 
@@ -121,8 +138,12 @@ impl Scanner<'_> {
     }
 
     fn scan(&mut self, source: &str, entry: &Entry) -> io::Result<()> {
-        let meaning = Meaning::of(entry);
         let origin @ (place, process, _) = self.locate(source, entry);
+        if self.is_other_product && entry.author == Author::Application {
+            self.count_foreign(source, entry, place);
+            return Ok(());
+        }
+        let meaning = Meaning::of(entry);
         self.observe(entry, process);
         let Logs { ledger, names, spool, .. } = &mut *self.logs;
         let position = positions::find(&entry.message).filter(|_| meaning.level > LogLevel::Debug);
@@ -135,6 +156,8 @@ impl Scanner<'_> {
         }
         let is_explained =
             position.is_some() || meaning.sign.is_some() || meaning.event == Some(Event::Sequel);
+        self.has_client |=
+            is_explained || meaning.event.is_some() || entry.author != Author::Application;
         let is_counted = meaning.level >= LogLevel::Warn;
         if is_counted {
             let disposition = match meaning.harmless {
@@ -157,6 +180,16 @@ impl Scanner<'_> {
             self.tally(source, entry);
         }
         Ok(())
+    }
+
+    fn count_foreign(&mut self, source: &str, entry: &Entry, place: Place) {
+        let Some(level) = entry.level.filter(|it| *it >= LogLevel::Warn) else {
+            return self.tally(source, entry);
+        };
+        let origin = Origin { place, level, is_client: true, is_foreign: true };
+        self.logs.ledger.count(origin, &entry.message, entry.root(), Disposition::Unexplained);
+        self.logs.other_lines.recognized += 1;
+        self.file.used += 1;
     }
 
     /// Records what an entry shows about its process.

@@ -1,5 +1,5 @@
 //! Reads the `--describe` output of `kafka-topics`, `kafka-consumer-groups` and
-//! `kafka-metadata-quorum`, in any combination.
+//! `kafka-metadata-quorum`, and that of `kafka-transactions find-hanging`, in any combination.
 //!
 //! Fields are found by label and columns by heading, because releases add and reorder them. The
 //! output has no time, so its events describe the state at the end of the incident.
@@ -35,6 +35,7 @@ pub(super) fn is_describe(head: &str) -> bool {
         "#PARTITIONS",
         "LogEndOffset",
         "MaxFollowerLag:",
+        "ProducerEpoch",
     ];
     let mut lines = head.lines().filter(|line| labels.iter().any(|it| line.contains(it)));
     lines.any(|line| Parser::default().parse(&normalized(line)).is_some())
@@ -67,8 +68,11 @@ impl Parser {
                 && words.iter().any(|it| {
                     matches!(*it, "CURRENT-OFFSET" | "#MEMBERS" | "#PARTITIONS" | "LogEndOffset")
                 });
-        if is_heading {
+        let is_search = words[0] == "Topic"
+            && ["Partition", "ProducerId", "StartOffset"].iter().all(|it| words.contains(it));
+        if is_heading || is_search {
             self.columns = words.into_iter().map(str::to_owned).collect();
+            self.changes.extend(is_search.then_some((None, Change::TransactionSearch)));
         } else if line.starts_with("Topic:") {
             self.topic(line)?;
         } else if let Some((group, state)) =
@@ -137,6 +141,18 @@ impl Parser {
                 Some(METADATA_PARTITION.to_owned()),
                 Change::QuorumReplica { id, is_voter: status != "Observer", lag, lag_ms },
             )
+        } else if column("ProducerId").is_some() {
+            // A shorter row may end in the middle of its offset.
+            (words.len() >= self.columns.len()).then_some(())?;
+            let units = [("Duration(min)", 60_000), ("Duration(s)", 1_000)];
+            let transaction = Change::HangingTransaction {
+                producer_id: integer("ProducerId")?,
+                producer_epoch: cell("ProducerEpoch")?.parse().ok()?,
+                first_offset: integer("StartOffset").filter(|it| *it >= 0)?,
+                idle_ms: units.into_iter().find_map(|(it, ms)| integer(it)?.checked_mul(ms)),
+            };
+            let index = cell("Partition")?.parse::<u32>().ok()?;
+            (Some(format!("{}-{index}", cell("Topic")?)), transaction)
         } else if column("#MEMBERS").is_some() {
             // An empty group has no assignment strategy, so the state has no fixed column.
             words.last()?.parse::<u32>().ok()?;

@@ -40,6 +40,8 @@ pub(super) fn is_excerpt(text: &str, is_named: bool) -> bool {
             Meaning::Changes(partition, changes) => {
                 let is_shared = |it: &Change| {
                     it.is_from_client()
+                        || (partition.is_none()
+                            && matches!(it, Change::Complaint(it) if it.symptom == Symptom::Stalled))
                         || matches!(
                             it,
                             Change::Version { .. } | Change::Started | Change::ShuttingDown

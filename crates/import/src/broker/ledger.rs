@@ -9,7 +9,8 @@
 //! - A recurring symptom yields a number of events that is logarithmic in its duration. An entry
 //!   that closely follows the last event is held back, and counted in the next one. The minimum
 //!   interval doubles as events accumulate. The entries on both sides of a longer pause always
-//!   become events, so the start and end of a burst are exact.
+//!   become events, so the start and end of a burst are exact. So does an entry that states a stall
+//!   of at least that interval.
 
 use std::hash::BuildHasher as _;
 use std::{io, mem};
@@ -21,8 +22,9 @@ use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::client_log::{Embedded, Episodes};
 use super::entry_text::{Exception, abridged, has_other_logger, message, quote, write_template};
-use super::messages::meanings;
 use super::messages::symptoms::{self, Sign};
+use super::messages::{meanings, stalls};
+use super::recurrences::Recurrences;
 use super::spool::{Place, Spool, Weight};
 
 pub(super) const MAX_GROUPS: usize = 5_000;
@@ -32,7 +34,7 @@ const MAX_SERIES: usize = 50_000;
 const EVENTS_PER_INTERVAL: u32 = 16;
 const FIRST_INTERVAL_NS: u64 = 500_000_000;
 /// The part of a line that is examined.
-const MAX_TEXT_BYTES: usize = 2_000;
+pub(super) const MAX_TEXT_BYTES: usize = 2_000;
 
 /// The entry of a stream that later lines may continue. Its buffers are reused.
 #[derive(Default)]
@@ -98,7 +100,7 @@ impl Series {
     fn release(&mut self, weight: Weight, spool: &mut Spool) -> io::Result<()> {
         let Some(place) = self.held.take() else { return Ok(()) };
         let change = Change::Complaint(Box::new(self.complaint.clone()));
-        self.complaint.count = 0;
+        (self.complaint.count, self.complaint.stalled_ms) = (0, None);
         spool.push(place, weight, &change)
     }
 }
@@ -115,6 +117,7 @@ pub(super) struct Ledger {
     pinned: usize,
     template: String,
     pub(super) clients: Episodes,
+    pub(super) recurrences: Recurrences,
 }
 
 impl Ledger {
@@ -151,7 +154,8 @@ impl Ledger {
             let place = Place { partition: sign.partition.map(|it| names.intern(it)), ..place };
             let detail = sign.reason.or(exception.map(|it| it.message)).unwrap_or(text);
             let meaning = || [text, root].iter().find_map(|it| meanings::of(sign.symptom, it));
-            self.add_symptom(place, sign, (class, detail, meaning), spool)?;
+            let stalled_ms = [text, root].iter().find_map(|it| stalls::stated_ms(it));
+            self.add_symptom(place, sign, (class, detail, meaning), stalled_ms, spool)?;
         }
         if is_counted {
             let disposition = if has_sign || *is_change {
@@ -162,6 +166,13 @@ impl Ledger {
             };
             let is_foreign = disposition == Disposition::Unexplained && has_other_logger(text);
             let origin = Origin { place, level, is_client, is_foreign };
+            // The errors of a plugin or library may be the only sign that the broker fails.
+            if disposition == Disposition::Unexplained
+                && !is_client
+                && (!is_foreign || level >= LogLevel::Error)
+            {
+                self.recurrences.add_failure(place, level, text, exception, spool)?;
+            }
             self.count(origin, client.map_or(text, |it| &it.message), exception, disposition);
         }
         Ok(!is_change && (is_counted || has_sign))
@@ -214,6 +225,7 @@ impl Ledger {
         place: Place,
         sign: Sign<'_>,
         (class, detail, meaning): (Option<&str>, &str, impl Fn() -> Option<String>),
+        stalled_ms: Option<u64>,
         spool: &mut Spool,
     ) -> io::Result<()> {
         if self.series.len() == MAX_SERIES {
@@ -232,12 +244,14 @@ impl Ledger {
         });
         let doublings = (series.events / EVENTS_PER_INTERVAL).checked_sub(1);
         let interval_ns = doublings.map_or(0, |count| FIRST_INTERVAL_NS << count.min(30));
-        let is_due = place.time.local_ns.abs_diff(series.last_event_ns) >= interval_ns;
+        let is_due = place.time.local_ns.abs_diff(series.last_event_ns) >= interval_ns
+            || stalled_ms >= Some(interval_ns / 1_000_000);
         if is_due {
             series.release(Weight::Symptom, spool)?;
         }
         (series.held, series.complaint.number) = (Some(place), number);
         series.complaint.count += 1;
+        series.complaint.stalled_ms = series.complaint.stalled_ms.max(stalled_ms);
         if !is_due {
             return Ok(());
         }
@@ -256,6 +270,7 @@ impl Ledger {
     pub(super) fn flush(&mut self, spool: &mut Spool) -> io::Result<()> {
         self.release_all(spool)?;
         self.clients.flush(spool)?;
+        self.recurrences.flush(spool)?;
         for group in mem::take(&mut self.groups).into_values() {
             let Group { first, last_ns, is_client, messages } = group;
             let span_ns = last_ns.abs_diff(first.time.local_ns);

@@ -6,6 +6,8 @@
 //! | the recognized log messages | `messages/`, `fields.rs` |
 //! | log lines to events, which wait in a temporary file | `server_log.rs`, `stream.rs`, `spool.rs` |
 //! | warnings, errors and recurring symptoms | `ledger.rs`, `entry_text.rs` |
+//! | unrecognized messages that keep repeating | `recurrences.rs` |
+//! | the logs of other servers | `products.rs` |
 //! | the logs of applications | `client_log/`, `client_scanner.rs` |
 //! | the lines that are not recognized | `other_lines.rs` |
 //! | pasted lines under any file name | `excerpt.rs` |
@@ -13,7 +15,7 @@
 //! | the events that are kept, in order | `selection.rs`, `merge.rs` |
 //! | log segments, binary or dumped | `segments.rs`, `batches.rs`, `data_dir.rs`, `dump.rs`, `dump_lines.rs` |
 //! | `__cluster_metadata` | `metadata/` |
-//! | the `--describe` output of Kafka's tools | `describe.rs` |
+//! | the output of Kafka's tools | `describe.rs` |
 
 mod attribution;
 mod batches;
@@ -36,6 +38,8 @@ mod merge;
 mod messages;
 mod metadata;
 mod other_lines;
+mod products;
+mod recurrences;
 mod segments;
 mod selection;
 mod server_log;
@@ -54,6 +58,7 @@ use self::server_log::{IRRELEVANT, Logs, PARTIAL, UNRECOGNIZED, Writer};
 use crate::source::{HEAD_BYTES, Source, file_error};
 use crate::{ImportError, Input, Options};
 pub use clock::parse_utc_offset;
+pub(crate) use products::other_product;
 pub(crate) use segments::partition_of;
 
 const LEVELS: &[&str] = &[" TRACE ", " DEBUG ", " INFO ", " WARN ", " ERROR ", " FATAL "];
@@ -92,7 +97,8 @@ pub enum FileKind {
     Segment,
     /// An index, checkpoint or similar file, which is no evidence on its own.
     Auxiliary,
-    /// The `--describe` output of Kafka's tools for topics, consumer groups or the metadata quorum.
+    /// The `--describe` output of Kafka's tools for topics, consumer groups or the metadata quorum,
+    /// or their list of hanging transactions.
     Describe,
 }
 
@@ -253,10 +259,14 @@ impl Reader {
         Ok(SourceFile { name, format, used, skipped, ..SourceFile::default() })
     }
 
-    /// Reads the log of an application. The summary has no format.
-    pub(crate) fn read_client_log(&mut self, file: &dyn Source) -> Result<SourceFile, ImportError> {
+    /// Reads the log of an application, or of another server `product`. The summary has no format.
+    pub(crate) fn read_client_log(
+        &mut self,
+        file: &dyn Source,
+        product: Option<&str>,
+    ) -> Result<SourceFile, ImportError> {
         self.has_client_log = true;
-        client_scanner::read(&mut self.logs, file)
+        client_scanner::read(&mut self.logs, file, product)
     }
 
     fn read_broker_log(&mut self, file: &dyn Source) -> Result<SourceFile, ImportError> {

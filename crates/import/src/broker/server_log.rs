@@ -14,10 +14,11 @@ use history::{NameId, Names};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::client_log::{Embedded, has_context};
-use super::entry_text::{Exception, message, without_logger};
-use super::ledger::{Ledger, OpenEntry};
+use super::entry_text::{Exception, abridged, message, without_logger};
+use super::ledger::{Ledger, MAX_TEXT_BYTES, OpenEntry};
 use super::messages::{self, Meaning, configs, levels, node, symptoms};
 use super::other_lines::Tally;
+use super::recurrences::is_waiting;
 use super::spool::{Place, Spool, Weight};
 use super::stream::Stream;
 use crate::container::lines::{self, Line};
@@ -77,6 +78,8 @@ struct Cursor {
     stated: FxHashSet<(Option<i32>, Change)>,
     /// The time of the last recovery message for each log directory, since the last start.
     recovering: FxHashMap<Option<NameId>, i64>,
+    /// The number of messages that began or completed a startup.
+    starts: u32,
 }
 
 struct Scanner<'a> {
@@ -296,6 +299,9 @@ impl Scanner<'_> {
         if line.time.is_none() && (is_counted || is_change || (is_entry && !is_unknown)) {
             self.logs.undated.get_or_insert((0, place)).0 += 1;
         }
+        if is_unknown && !is_entry {
+            self.scan_wait(line, place, cursor)?;
+        }
         let (partition, changes, is_claim) = match meaning {
             _ if is_entry && !is_change => return Ok(()),
             _ if line.is_partial => {
@@ -334,7 +340,21 @@ impl Scanner<'_> {
         changes.iter().try_for_each(|change| self.store(place, change, cursor))
     }
 
+    fn scan_wait(&mut self, line: Line<'_>, place: Place, cursor: &Cursor) -> io::Result<()> {
+        let is_own = self.writer == Writer::Broker && line.level == Some(LogLevel::Info);
+        if !is_own || !is_waiting(line.text) {
+            return Ok(());
+        }
+        let Logs { ledger, spool, .. } = &mut *self.logs;
+        let text = abridged(message(line.text), MAX_TEXT_BYTES);
+        ledger.recurrences.add_wait(place, cursor.starts, &text, spool)
+    }
+
     fn store(&mut self, place: Place, change: &Change, cursor: &mut Cursor) -> io::Result<()> {
+        cursor.starts += u32::from(matches!(
+            change,
+            Change::Started | Change::ControllerStarted | Change::Ready
+        ));
         match *change {
             Change::Started => cursor.recovering.clear(),
             // The release is logged just before, without the node's id.

@@ -125,6 +125,9 @@ fn describe_rare(change: &Change) -> Option<String> {
         Change::AheadOfLeader { log_end, leader_end } => {
             format!("is ahead of its leader: log end {log_end}, the leader's {leader_end}")
         }
+        Change::HangingTransaction { producer_id, first_offset, .. } => {
+            format!("producer {producer_id} has a hanging transaction from offset {first_offset}")
+        }
         Change::IsrChangeRejected => "its ISR change is rejected".to_owned(),
         Change::UnderMinIsr => "the ISR is below min.insync.replicas".to_owned(),
         Change::TopicDeleted { .. } => "deletes the topic".to_owned(),

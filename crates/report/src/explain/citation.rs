@@ -1,9 +1,18 @@
-//! Cites the time and line of log entries.
+//! Cites the time, line and text of log entries.
 
 use chrono::DateTime;
 
 fn time(unix_ns: i64) -> String {
     DateTime::from_timestamp_nanos(unix_ns).format("%F %T").to_string()
+}
+
+/// Quotes a message, and its root exception unless the message has that.
+pub(super) fn with_cause(message: &str, exception: Option<&str>, detail: Option<&str>) -> String {
+    match (exception.filter(|it| !message.contains(it)), detail.unwrap_or_default()) {
+        (None, _) => message.to_owned(),
+        (Some(class), "") => format!("{message} Caused by {class}"),
+        (Some(class), detail) => format!("{message} Caused by {class}: {detail}"),
+    }
 }
 
 /// Formats the times and the first line of some entries.

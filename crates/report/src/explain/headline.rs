@@ -3,12 +3,14 @@
 //! They state only what the files show. They reassure only if the tables of offsets are complete, and
 //! then only about the recognized lines. What no file can show belongs in `limits.rs`.
 
+use std::collections::BTreeSet;
+
 use checkers::diagnosis::overview::{Examined, Impact, Missing, Overview};
 use checkers::diagnosis::{Condition, Period, Severity};
 use history::source::printable;
 
-use super::clients;
 use super::health::{self, counted, names};
+use super::{clients, repeating};
 
 /// The result of files without an alarm. The first one that applies is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,6 +129,11 @@ impl Calm {
             Self::NoHarm => format!("no sign of harm{scope}"),
             Self::Nothing => {
                 let absent = match (examined.has_logs, examined.events) {
+                    (false, 0)
+                        if overview.replicas.is_empty() && examined.has_transaction_search =>
+                    {
+                        "hanging transaction"
+                    }
                     (false, 0) => "divergence, hole, bad CRC or open transaction",
                     (false, _) => "unhealthy partition, group or quorum",
                     (true, _) => {
@@ -150,6 +157,15 @@ pub(super) fn headline(overview: &Overview) -> String {
         (false, true) => "Client logs",
         (_, false) => "Broker files",
     };
+    if let Some(sentence) =
+        other_products(examined).filter(|_| !examined.has_broker_files && !has_clients)
+    {
+        return [sentence]
+            .into_iter()
+            .chain(skipped(&examined.skipped_text))
+            .collect::<Vec<_>>()
+            .join(" ");
+    }
     let alarms = alarms(overview);
     let result = if alarms.is_empty() {
         Calm::of(overview).sentence(overview, files)
@@ -160,6 +176,8 @@ pub(super) fn headline(overview: &Overview) -> String {
     let others = [
         health::outcome(overview),
         in_headline(overview).map(|it| it.summary.clone()).or(logs),
+        other_products(examined),
+        unattributed(&examined.unattributed_logs).filter(|_| alarms.is_empty()),
         skipped(&examined.skipped_text),
     ];
     [result].into_iter().chain(others.into_iter().flatten()).collect::<Vec<_>>().join(" ")
@@ -168,6 +186,32 @@ pub(super) fn headline(overview: &Overview) -> String {
 /// Returns the missing offset that the headline names, unless it reports records.
 pub(super) fn in_headline(overview: &Overview) -> Option<&Missing> {
     overview.missing.first().filter(|_| overview.severity() < Some(Severity::AtRisk))
+}
+
+fn other_products(examined: &Examined) -> Option<String> {
+    let first = printable(examined.other_products.keys().next()?);
+    let products: BTreeSet<&str> = examined.other_products.values().map(String::as_str).collect();
+    let products = printable(&Vec::from_iter(products).join(" and "));
+    let files = match examined.other_products.len() {
+        1 => format!("{first} is a log"),
+        count => format!("{first} and {} are logs", counted(count - 1, "other file")),
+    };
+    Some(format!(
+        "{files} of {products}, and not of Kafka. Highwater does not support such logs, and cannot \
+         tell whether they show a failure."
+    ))
+}
+
+fn unattributed(files: &[String]) -> Option<String> {
+    let others = match files.len() {
+        ..=1 => String::new(),
+        count => format!(" or {}", counted(count - 1, "other file")),
+    };
+    Some(format!(
+        "No line of {}{others} is recognizably from a Kafka broker or client, so another product \
+         may have written it.",
+        printable(files.first()?)
+    ))
 }
 
 fn skipped(files: &[String]) -> Option<String> {
@@ -190,5 +234,5 @@ fn alarms(overview: &Overview) -> Vec<String> {
         (count > 0).then(|| format!("{} {text}", counted(count, "partition")))
     });
     let clients = Some(clients::impacts(overview, true)).filter(|it| !it.is_empty());
-    parts.chain(clients).chain(health::alarms(overview)).collect()
+    parts.chain(clients).chain(health::alarms(overview)).chain(repeating::alarm(overview)).collect()
 }

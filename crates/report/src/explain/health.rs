@@ -2,12 +2,11 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 
 use checkers::diagnosis::overview::{LogEntries, Overview, Unexplained};
 use checkers::diagnosis::{Condition, Period, Severity};
 
-use super::citation::place;
+use super::citation::{place, with_cause};
 use super::clients;
 
 /// A sign that is this much older than a failure, and did not last, is taken to be unrelated.
@@ -49,7 +48,9 @@ pub(super) fn alarms(overview: &Overview) -> Vec<String> {
 /// Returns a sentence about the state at the end of the logs, unless it is healthy.
 pub(super) fn outcome(overview: &Overview) -> Option<String> {
     let periods = || overview.unhealthy.iter();
-    if periods().any(|it| it.is_alarm() && it.is_ongoing) {
+    if periods().any(|it| it.is_alarm() && it.is_ongoing)
+        || overview.repeating.iter().any(|it| it.is_ongoing)
+    {
         return Some("The files do not show a full recovery.".to_owned());
     }
     let last = periods().filter(|it| it.condition == Condition::FinalShutdown);
@@ -143,14 +144,13 @@ pub(super) fn periods<'a>(overview: &'a Overview, select: fn(&Period) -> bool) -
 pub(super) fn unexplained(group: &Unexplained) -> String {
     let level = group.level.name();
     let such = if group.template.is_empty() { ", with various messages such as" } else { "" };
-    let mut text =
-        format!("{} x {level} from {}{such}: {}", group.count, names(&group.nodes), group.example);
-    if let Some(class) = group.exception.as_ref().filter(|it| !group.example.contains(*it)) {
-        let detail = group.detail.as_deref().unwrap_or_default();
-        let _ =
-            write!(text, " Caused by {class}{}{detail}", if detail.is_empty() { "" } else { ": " });
-    }
-    format!("{text} ({})", place(group.period_ns, group.source.as_ref()))
+    format!(
+        "{} x {level} from {}{such}: {} ({})",
+        group.count,
+        names(&group.nodes),
+        with_cause(&group.example, group.exception.as_deref(), group.detail.as_deref()),
+        place(group.period_ns, group.source.as_ref())
+    )
 }
 
 /// Accounts for all warnings and errors, if there are any.

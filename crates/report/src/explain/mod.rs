@@ -11,8 +11,9 @@
 //! | `node_logs.rs` | relevant lines of a run's node logs | reads files |
 //! | `overview.rs` | words the overview of broker files | yes |
 //! | `health.rs` | words its unhealthy periods and unexplained errors | yes |
+//! | `repeating.rs` | words its unrecognized messages that kept repeating | yes |
 //! | `clients.rs` | words its client findings and unrecognized lines | yes |
-//! | `citation.rs` | cites times and lines | yes |
+//! | `citation.rs` | cites times, lines and entries | yes |
 //! | `headline.rs` | decides and words its first sentences | yes |
 //! | `limits.rs` | states what its files cannot show | yes |
 //! | `cause_groups.rs` | groups the diagnoses that are listed under one cause | yes |
@@ -33,6 +34,7 @@ mod log_tests;
 mod node_logs;
 mod other_evidence;
 mod overview;
+mod repeating;
 mod screen;
 mod subject;
 mod text;

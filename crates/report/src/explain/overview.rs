@@ -13,10 +13,10 @@ use checkers::diagnosis::{
 use chrono::DateTime;
 use serde::Serialize;
 
-use super::clients;
 use super::headline::{headline, in_headline};
 use super::health::{self, counted, names};
 use super::limits::limits;
+use super::{clients, repeating};
 use crate::plain_text::{sanitized, wrapped};
 use crate::table::{Format, Table};
 
@@ -91,7 +91,7 @@ impl Screen {
         let limited = |entries| up_to(max_entries, entries);
         let periods = |select| up_to(max_rows, health::periods(overview, select));
         let unexplained = |is_foreign| {
-            let all = overview.log_entries.unexplained.iter();
+            let all = repeating::other_unexplained(overview);
             all.filter(|it| it.is_foreign == is_foreign).map(health::unexplained).collect()
         };
         let missing_offsets = overview.missing.iter().skip(in_headline(overview).iter().count());
@@ -110,6 +110,7 @@ impl Screen {
             ("clients", up_to(max_rows, overview.clients.iter().map(clients::describe).collect())),
             ("at the end", periods(|it| it.is_alarm() && it.is_ongoing)),
             ("resolved", periods(|it| it.is_alarm() && !it.is_ongoing)),
+            ("repeating", up_to(max_rows, repeating::describe(overview))),
             ("unexplained", up_to(max_rows, unexplained(false))),
             ("not Kafka", up_to(max_rows, unexplained(true))),
             ("undecided", periods(Period::is_undecided)),
@@ -280,6 +281,14 @@ fn replicas(comparisons: &[Comparison]) -> Vec<String> {
 fn transactions(overview: &Overview) -> Vec<String> {
     let describe = |open: &OpenTransaction| {
         let age = open.age_ms.filter(|_| open.is_hanging).map(|ms| duration(ms.unsigned_abs()));
+        let state = match age {
+            age if open.is_reported => format!(
+                "It is hanging{}; see kafka-transactions.sh abort.",
+                age.map_or_default(|it| format!(", and had no write for {it}"))
+            ),
+            Some(age) => format!("It is {age} old; see kafka-transactions.sh find-hanging."),
+            None => "It may still be in progress.".to_owned(),
+        };
         format!(
             "{}: producer {} (epoch {}) has an open transaction from offset {}. The last stable \
              offset is held at {}. {}",
@@ -288,13 +297,20 @@ fn transactions(overview: &Overview) -> Vec<String> {
             open.producer_epoch,
             open.first_offset,
             open.last_stable_offset,
-            age.map_or("It may still be in progress.".to_owned(), |age| {
-                format!("It is {age} old; see kafka-transactions.sh find-hanging.")
-            })
+            state
         )
     };
-    let none = overview.open_transactions.is_empty() && !overview.replicas.is_empty();
-    let none = none.then(|| "None is open.".to_owned());
+    // A row that was not understood may be a transaction.
+    let is_understood = overview.log_entries.unexplained.is_empty();
+    let results = [
+        (!overview.replicas.is_empty(), "None is open."),
+        (
+            overview.examined.has_transaction_search && is_understood,
+            "kafka-transactions lists none as hanging.",
+        ),
+    ];
+    let none = results.into_iter().find(|it| it.0 && overview.open_transactions.is_empty());
+    let none = none.map(|it| it.1.to_owned());
     overview.open_transactions.iter().map(describe).chain(none).collect()
 }
 
@@ -321,6 +337,8 @@ fn candidate(candidate: &Candidate) -> String {
 fn examined(examined: &Examined, compared: usize) -> String {
     let mut parts = vec![counted(examined.partitions, "partition")];
     parts.extend((examined.client_logs > 0).then(|| counted(examined.client_logs, "client log")));
+    let others = examined.other_products.len();
+    parts.extend((others > 0).then(|| format!("{} of another product", counted(others, "log"))));
     if examined.events > 0 {
         let mut text =
             format!("{} from {}", counted(examined.events, "event"), names(&examined.nodes));
@@ -354,10 +372,11 @@ fn missing(overview: &Overview) -> Option<String> {
         (*has_logs && !has_role_changes).then(|| "Leader changes (state-change.log)".to_owned()),
         (*has_logs && !missing_nodes.is_empty())
             .then(|| format!("The logs of {}", names(missing_nodes))),
-        overview
-            .replicas
-            .is_empty()
-            .then(|| "Replica contents and transactions (segments or dumps)".to_owned()),
+        overview.replicas.is_empty().then(|| {
+            let has_search = overview.examined.has_transaction_search;
+            let transactions = if has_search { "" } else { " and transactions" };
+            format!("Replica contents{transactions} (segments or dumps)")
+        }),
     ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
     (!parts.is_empty()).then(|| parts.join(". ") + ".")

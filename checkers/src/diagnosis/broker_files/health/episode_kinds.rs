@@ -49,6 +49,7 @@ const fn kind_of_symptom(symptom: Symptom) -> Option<Kind> {
         Symptom::IsrChangeFailed => ISR_CHANGE,
         Symptom::ExpansionRejected => (C::IsrChangeRejected, Retry, Degraded, "kept a replica out"),
         Symptom::ZookeeperUnreachable => ZOOKEEPER,
+        Symptom::Stalled => (C::Stalled, Recurring, Unavailable, "stalled"),
         Symptom::ResourceExhausted => {
             (C::ResourceExhausted, Recurring, Unavailable, "ran out of a resource")
         }

@@ -1,10 +1,11 @@
 //! Words the episodes that are about a topic, a transaction, a log or a connection, and not about
-//! the health of the node that logs them.
+//! the health of the node that logs them, and the stalls that lines state.
 
 use history::broker::BrokerEvent;
 use history::{Complaint, OFFSETS_TOPIC, Symptom, TRANSACTIONS_TOPIC};
 
 use super::period::subject;
+use crate::diagnosis::finding::duration;
 
 /// Returns what depends on an internal topic, and the config of its replication factor.
 fn internal_topic(topic: &str) -> Option<(&'static str, &'static str)> {
@@ -16,6 +17,19 @@ fn internal_topic(topic: &str) -> Option<(&'static str, &'static str)> {
         }
         _ => return None,
     })
+}
+
+/// Says what happened to the node for `ms`.
+pub(super) fn stall(event: &BrokerEvent, complaint: &Complaint, ms: u64) -> String {
+    let predicate = match complaint.symptom {
+        Symptom::ZookeeperUnreachable => "was paused or cut off from ZooKeeper",
+        Symptom::NoQuorum => "was paused or cut off from a majority of the voters",
+        Symptom::ControllerOverloaded => "was stuck in one event of the controller",
+        _ => complaint.meaning.as_deref().unwrap_or("stalled"),
+    };
+    let name = complaint.subject.clone().unwrap_or_else(|| subject(&event.node));
+    let partition = event.partition.as_ref().map_or_default(|it| format!(" of {it}"));
+    format!("{name} {predicate}{partition} for {}", duration(ms))
 }
 
 /// `times` is empty, or as in ` 3 times in 2 min`. Returns `None` for any other symptom.

@@ -2,7 +2,8 @@
 //!
 //! No message marks the end of a symptom. An episode ends after a pause, or with an event that shows
 //! a recovery. It has a count, and the times of its first and last entry. It is ongoing if the node's
-//! log ends before another entry was due. A retry is an alarm only once it has lasted.
+//! log ends before another entry was due. A retry is an alarm only once it has lasted. A line that
+//! states a stall shows that on its own, and moves the start back by the stated time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +23,8 @@ use crate::diagnosis::finding::duration;
 /// The time for which nodes retry after an election.
 const SETTLING_NS: u64 = 10 * SECOND_NS;
 const MAX_RETRY_PAUSE_NS: u64 = 5 * MINUTE_NS;
+/// A longer delay is a failure even during a restart, or if the node kept its session.
+const MAX_DELAY_NS: u64 = MINUTE_NS / 2;
 /// Rebalances and controller elections are routine unless this many follow each other closely.
 const MIN_CHURN: u64 = 5;
 /// Deployments alone do not take a group to this generation.
@@ -46,6 +49,28 @@ struct Episode<'a> {
     generation: Option<i64>,
     /// The high watermarks of the first and last rejected ISR shrink.
     high_watermarks: (Option<i64>, Option<i64>),
+    /// The longest stall that an entry states.
+    stall: Option<Stall<'a>>,
+    /// The Unix time at which the earliest stall began.
+    stalled_since_ns: Option<i64>,
+    has_lost_session: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Stall<'a> {
+    event: &'a Event,
+    complaint: &'a Complaint,
+    ms: u64,
+}
+
+impl<'a> Stall<'a> {
+    fn of(event: &'a Event, complaint: Option<&'a Complaint>) -> Option<Self> {
+        Some(Self { event, complaint: complaint?, ms: complaint?.stalled_ms? })
+    }
+
+    const fn length_ns(self) -> u64 {
+        self.ms.saturating_mul(1_000_000)
+    }
 }
 
 /// What one node has logged so far.
@@ -243,7 +268,11 @@ impl<'a> Reporter<'a> {
             Symptom::PeerUnreachable | Symptom::ExpansionRejected => it.number,
             _ => None,
         });
-        if matches!(course, Course::Retry | Course::Churn) && self.is_excused(event, peer, nodes) {
+        let stall = Stall::of(event, complaint);
+        if matches!(course, Course::Retry | Course::Churn)
+            && stall.is_none_or(|it| it.length_ns() < MAX_DELAY_NS)
+            && self.is_excused(event, peer, nodes)
+        {
             return;
         }
         let (partition, group) =
@@ -255,6 +284,7 @@ impl<'a> Reporter<'a> {
         });
         let key = match course {
             _ if condition == Condition::LogDirFailed => (None, condition, None, None),
+            _ if condition == Condition::Stalled => (name, condition, None, None),
             _ if complaint.is_some_and(is_removal) => (group, condition, Some(1), None),
             Course::Retry => (partition.or(name), condition, peer, None),
             _ => (partition.or(group).or(name), condition, None, variant),
@@ -282,6 +312,9 @@ impl<'a> Reporter<'a> {
             rejoins: 0,
             generation: None,
             high_watermarks: (high_watermark, None),
+            stall: None,
+            stalled_since_ns: None,
+            has_lost_session: false,
         });
         let count = complaint.map_or(1, |it| it.count);
         if episode.count > 0 {
@@ -294,6 +327,10 @@ impl<'a> Reporter<'a> {
                 .is_some_and(|end| nodes.is_past_end(end) || elapsed_ns(event, end) > SETTLING_NS);
         episode.count += count;
         episode.span.last = event;
+        episode.has_lost_session |= event.value.change == Change::SessionExpired;
+        if let Some(stall) = stall {
+            episode.add_stall(stall);
+        }
         if let Some(complaint) = complaint {
             episode.observe(complaint);
         }
@@ -315,6 +352,13 @@ impl<'a> Reporter<'a> {
 }
 
 impl<'a> Episode<'a> {
+    fn add_stall(&mut self, stall: Stall<'a>) {
+        let end_ns = stall.event.value.wall_ns;
+        let since_ns = end_ns.map(|it| it.saturating_sub_unsigned(stall.length_ns()));
+        self.stalled_since_ns = self.stalled_since_ns.into_iter().chain(since_ns).min();
+        self.stall = self.stall.filter(|it| it.ms >= stall.ms).or(Some(stall));
+    }
+
     fn observe(&mut self, it: &'a Complaint) {
         if it.meaning.is_some() && self.complaint.is_some_and(|first| first.meaning.is_none()) {
             self.complaint = Some(it);
@@ -366,14 +410,18 @@ impl<'a> Episode<'a> {
         let ((condition, course, severity, _), last) = (self.kind, self.span.last);
         let due_ns = self.mean_pause_ns().saturating_mul(3).max(3 * SECOND_NS);
         let span = self.span.closed(match (course, end) {
-            _ if condition == Condition::TransactionTimedOut => End::After(last),
+            _ if matches!(condition, Condition::TransactionTimedOut | Condition::Stalled) => {
+                End::After(last)
+            }
             (Course::Instant, _) | (_, None) => End::After(last),
             (Course::Lasting, Some(end)) => End::Ongoing(end),
             (_, Some(end)) if elapsed_ns(last, end) <= due_ns => End::Ongoing(last),
             _ => End::After(last),
         });
+        let length_ns = span.length_ns().max(self.stall.map_or(0, Stall::length_ns));
         let is_alarm = match (course, condition) {
-            _ if self.is_survived && span.length_ns() < MINUTE_NS / 2 => false,
+            _ if self.is_survived && length_ns < MAX_DELAY_NS => false,
+            _ if self.stall.is_some() || self.has_lost_session => true,
             // Clients request a topic repeatedly while it is being created.
             (_, Condition::TopicNotCreated)
                 if self.count < 3 || span.length_ns() < MINUTE_NS / 2 =>
@@ -401,13 +449,21 @@ impl<'a> Episode<'a> {
         );
         // No line would end these, so the end of the log leaves nothing open.
         let is_ongoing = period.is_ongoing && severity > Severity::Changed;
-        let partition = period.partition.clone().filter(|_| condition != Condition::LogDirFailed);
+        let partition = period
+            .partition
+            .clone()
+            .filter(|_| !matches!(condition, Condition::LogDirFailed | Condition::Stalled));
+        // The stall of another process is not the node's.
+        let is_own = self.stall.is_none_or(|it| it.complaint.subject.is_none());
         let is_of_files =
             matches!(condition, Condition::LogDirFailed | Condition::ResourceExhausted);
         let remedy =
             self.complaint.filter(|_| is_of_files).and_then(RootCause::of).map(RootCause::remedy);
         Some(Period {
             group: self.complaint.and_then(|it| it.group.clone()),
+            node: period.node.clone().filter(|_| is_own),
+            started_ns: period.started_ns.into_iter().chain(self.stalled_since_ns).min(),
+            duration_ms: self.stall.map_or(period.duration_ms, |it| it.ms),
             is_ongoing,
             partition,
             remedy,
@@ -422,6 +478,23 @@ impl<'a> Episode<'a> {
     }
 
     fn text(&self) -> String {
+        let mut text = match self.stall {
+            Some(Stall { event, complaint, ms }) => {
+                episode_text::stall(&event.value, complaint, ms)
+            }
+            None => self.entries_text(),
+        };
+        if self.has_lost_session && (self.stall.is_some() || self.kind.1 == Course::Retry) {
+            text = format!("{}. Its session expired", text.trim_end_matches('.'));
+        }
+        if self.stall.is_some() && self.span.length_ns() > SETTLING_NS {
+            let length = duration(self.span.length_ns() / 1_000_000);
+            text = format!("{text}. It logged {} related entries in {length}", self.count);
+        }
+        text
+    }
+
+    fn entries_text(&self) -> String {
         let ((condition, _, _, action), first) = (self.kind, &self.span.first.value);
         let times = match (self.count, self.span.length_ns() / 1_000_000) {
             _ if self.count == 1 || condition == Condition::LogDirFailed => String::new(),

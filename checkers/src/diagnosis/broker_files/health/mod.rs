@@ -13,7 +13,7 @@
 //!
 //! Any log may be missing or partial, so these invariants hold:
 //!
-//! - A period has a duration only if events show both its start and its end.
+//! - A period has a duration only if events show both its start and its end, or a line states it.
 //! - Neither the end of a file nor a missing line is evidence of a failure. What has not lasted by
 //!   the end of its log is undecided: it is ongoing, and has the severity `Changed`.
 //! - A graceful restart, and the retries that it causes, have the severity `Changed`.

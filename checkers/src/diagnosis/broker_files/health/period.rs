@@ -39,6 +39,8 @@ pub enum Condition {
     ControllerElections,
     ControllerOverloaded,
     ZookeeperUnreachable,
+    /// The process was paused, or blocked on its disk.
+    Stalled,
     PeerUnreachable,
     MisdirectedRequests,
     AuthenticationFailures,
@@ -90,13 +92,13 @@ pub struct Period {
     pub node: Option<String>,
     pub partition: Option<String>,
     pub group: Option<String>,
-    /// The Unix time of its first evidence, in nanoseconds.
+    /// The Unix time of its first evidence, or of the start of a stall that a line states, in nanoseconds.
     pub started_ns: Option<i64>,
     /// The same for its last evidence.
     pub last_seen_ns: Option<i64>,
-    /// 0 unless the logs show both its start and its end.
+    /// 0 unless the logs show both its start and its end, or state the length of a stall.
     pub duration_ms: u64,
-    /// True if `duration_ms` is not known.
+    /// True if it may have lasted longer than `duration_ms`.
     pub is_lower_bound: bool,
     /// True if it had not ended by the end of the logs.
     pub is_ongoing: bool,

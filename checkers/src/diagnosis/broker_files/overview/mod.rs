@@ -4,6 +4,7 @@
 //! |---|---|
 //! | elections, ISR shrinks and offline periods | `activity.rs` |
 //! | warnings and errors | `entries.rs` |
+//! | unrecognized messages that kept repeating | `repeating.rs` |
 //! | the errors of known bugs | `known_errors.rs` |
 //! | what clients logged, and what the brokers did then | `clients.rs`, `client_finding.rs`, `client_text.rs`, `client_positions.rs`, `client_context.rs` |
 //! | configs that permitted a loss | `advice.rs` |
@@ -26,6 +27,7 @@ mod client_text;
 mod clients;
 mod entries;
 mod known_errors;
+mod repeating;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,6 +43,7 @@ pub use self::client_finding::{ClientFinding, Impact};
 pub use self::entries::{LogEntries, Unexplained};
 pub use self::known_errors::KNOWN_ERRORS;
 pub(crate) use self::known_errors::KnownError;
+pub use self::repeating::Repeating;
 use super::health::{Condition, Health, Period};
 pub use super::offsets::Missing;
 use super::replica_files::{Comparison, OpenTransaction};
@@ -57,6 +60,8 @@ pub struct Overview {
     pub partitions: Vec<PartitionSummary>,
     /// The periods in which a node, partition or group was unhealthy, in the order of their start.
     pub unhealthy: Vec<Period>,
+    /// The unrecognized messages that a node kept logging, worst first.
+    pub repeating: Vec<Repeating>,
     /// The offsets without which the files cannot rule out a loss, most important first.
     pub missing: Vec<Missing>,
     /// What clients logged, worst first.
@@ -78,7 +83,12 @@ impl Overview {
     pub fn severity(&self) -> Option<Severity> {
         let partitions = self.partitions.iter().map(|it| it.severity);
         let periods = self.unhealthy.iter().map(|it| it.severity);
-        partitions.chain(periods).chain(self.clients.iter().map(|it| it.severity)).max()
+        let repeating = self.repeating.first().map(|_| Severity::Degraded);
+        partitions
+            .chain(periods)
+            .chain(repeating)
+            .chain(self.clients.iter().map(|it| it.severity))
+            .max()
     }
 
     /// Adds `periods` to the partitions, which are sorted by name, and drops the uneventful ones.
@@ -121,6 +131,12 @@ pub struct Examined {
     pub has_producer: bool,
     /// The text files that were skipped, because they have no known format.
     pub skipped_text: Vec<String>,
+    /// The logs of other servers, each with the name of its product.
+    pub other_products: BTreeMap<String, String>,
+    /// The client logs in which no entry is recognizably from a Kafka client.
+    pub unattributed_logs: Vec<String>,
+    /// True if there is output of `kafka-transactions find-hanging`.
+    pub has_transaction_search: bool,
     /// The number of events from logs.
     pub events: usize,
     /// The Unix times of the first and last event, in nanoseconds.
@@ -183,7 +199,8 @@ pub fn overview(history: &History, diagnoses: &[Diagnosis]) -> Option<Overview> 
     // The log of a healthy broker may have no event.
     let count = |format| history.source.info.files.iter().filter(|it| it.format == format).count();
     let (has_log, client_logs) = (count("broker log") > 0, count("client log"));
-    if !has_log && client_logs == 0 && history.broker_events.is_empty() {
+    let has_other = history.source.info.files.iter().any(|it| it.other_product.is_some());
+    if !has_log && !has_other && client_logs == 0 && history.broker_events.is_empty() {
         return None;
     }
     let logs = BrokerLogs::new(history);
@@ -234,6 +251,10 @@ pub fn overview(history: &History, diagnoses: &[Diagnosis]) -> Option<Overview> 
     overview.add_periods(health.finish());
     overview.missing.sort_by_key(|it| (it.partition.starts_with("__"), !it.has_failure));
     overview.log_entries = LogEntries::of(history);
+    overview.repeating = repeating::find(history);
+    let named = overview.repeating.iter().flat_map(|it| it.entries.partitions.keys());
+    let named = named.filter(|it| !logs.partitions.contains_key(it.as_str()));
+    overview.examined.partitions += named.collect::<BTreeSet<_>>().len();
     overview.clients = clients::findings(history, &logs, &overview.unhealthy);
     overview.known_errors = known_errors::find(history, &logs);
     overview.other_lines = history.broker_events.iter().find_map(|it| match &it.value.change {
@@ -294,12 +315,23 @@ fn examined(history: &History, logs: &BrokerLogs) -> Examined {
     let mut other_files = data_files(&history.broker_events);
     let described = history.source.info.files.iter().filter(|it| it.format == "describe output");
     other_files.extend(described.map(|it| it.name.as_str()));
+    for file in &history.source.info.files {
+        match file.other_product.as_deref() {
+            Some("") => examined.unattributed_logs.push(file.name.clone()),
+            Some(name) => examined.other_products.extend([(file.name.clone(), name.to_owned())]),
+            None => {}
+        }
+    }
     for event in history.broker_events.iter().map(|it| &it.value) {
         examined.has_broker_files |= event.change.is_from_cluster();
         match &event.change {
             change if !change.is_from_cluster() => continue,
             Change::Contents { batches, .. } => {
                 examined.batches += batches.len();
+                continue;
+            }
+            Change::TransactionSearch => {
+                examined.has_transaction_search = true;
                 continue;
             }
             Change::Transactions { .. }
@@ -324,7 +356,10 @@ fn examined(history: &History, logs: &BrokerLogs) -> Examined {
             Change::LogDirFailed { .. } => examined.failed_log_dirs += 1,
             _ => {}
         }
-        let is_own_line = !matches!(event.change, Change::LastLine | Change::PreviousRole { .. });
+        let is_own_line = !matches!(
+            event.change,
+            Change::LastLine | Change::PreviousRole { .. } | Change::Recurrence(_)
+        );
         examined.events += usize::from(is_own_line);
         let is_logged = !other_files.contains(event.file.as_str());
         examined.has_logs |= is_logged;

@@ -14,6 +14,7 @@ pub(super) mod meanings;
 pub(super) mod node;
 pub(super) mod node_events;
 mod replica;
+pub(super) mod stalls;
 pub(super) mod symptoms;
 #[cfg(test)]
 mod tests;
@@ -49,6 +50,20 @@ const ALARMS: &str = "WARN ERROR FATAL SEVERE Exception Error \"warn \"error\" \
 /// The log contexts that mark a line of the Java client or librdkafka in any log.
 pub(super) const CONTEXTS: [&str; 5] =
     ["[Consumer ", "[Producer clientId=", "[AdminClient clientId=", "[ShareConsumer ", "[thrd:"];
+/// Words with which any message says that its node waits for something, or tries it again.
+pub(super) const WAITS: [&str; 11] = [
+    "aiting for ",
+    "aiting on ",
+    "aiting to ",
+    "aiting until ",
+    "till waiting",
+    "till catching up",
+    " not ready",
+    " not yet ready",
+    "Retrying",
+    " retrying",
+    "ill retry",
+];
 const METADATA_LOGS: [&str; 2] = ["__cluster_metadata-0", "@metadata-0"];
 
 static RULES: LazyLock<Vec<Rule>> = LazyLock::new(|| {
@@ -59,6 +74,7 @@ static RULES: LazyLock<Vec<Rule>> = LazyLock::new(|| {
         configs::RULES,
         client::RULES,
         node_events::RULES,
+        stalls::RULES,
         KEYWORDS,
     ];
     let symptom = |phrase| -> Rule { (phrase, |_| Some(Meaning::Symptom)) };
@@ -67,7 +83,7 @@ static RULES: LazyLock<Vec<Rule>> = LazyLock::new(|| {
 static PHRASES: LazyLock<AhoCorasick> = LazyLock::new(|| automaton(RULES.iter().map(|it| it.0)));
 static FILTER: LazyLock<AhoCorasick> = LazyLock::new(|| {
     let phrases = RULES.iter().map(|rule| rule.0).chain(node::labels()).chain(DISGUISES);
-    let phrases = phrases.chain(levels::phrases()).chain(CONTEXTS);
+    let phrases = phrases.chain(levels::phrases()).chain(CONTEXTS).chain(WAITS);
     automaton(phrases.chain(ALARMS.split(' ')).map(str::to_owned).chain(configs::listed_phrases()))
 });
 

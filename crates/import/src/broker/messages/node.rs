@@ -47,6 +47,7 @@ const LABELS: &[&str] = &[
     "[GroupCoordinator ",
     "[GroupCoordinator id=",
     "[TransactionCoordinator id=",
+    "[RemoteLogManager=",
     "[KafkaApi-",
     "[Kafka Server ",
     "[Replica Manager on Broker ",

@@ -3,7 +3,8 @@
 use history::broker::BrokerChange as Change;
 
 use super::{
-    METADATA_LOGS, Meaning, Message, Rule, of, of_node, partition, routine, uuid, with_topic_id,
+    METADATA_LOGS, Meaning, Message, Rule, of, of_node, partition, routine, stalls, uuid,
+    with_topic_id,
 };
 use crate::broker::fields::{after, ids, name, number};
 
@@ -54,7 +55,9 @@ pub(super) const RULES: &[Rule] = &[
         _ => of_node([Change::UncleanStart]),
     }),
     ("Rolled new log segment at offset ", |it| {
-        it.in_context([Change::Rolled { offset: number(it.rest, "")? }])
+        let mut changes = vec![Change::Rolled { offset: number(it.rest, "")? }];
+        changes.extend(stalls::of_roll(it));
+        it.in_context(changes)
     }),
     ("Found invalid offset during recovery", |it| it.in_context([Change::RecoveryTruncated])),
     ("Corruption found in segment", |it| it.in_context([Change::RecoveryTruncated])),

@@ -143,6 +143,8 @@ const OTHERS: &[Row] = &[
 ];
 
 pub(in crate::broker) const CONFIG_REMARK: &str = "a remark about a config";
+const CLEANER_CHECKPOINT: &str = "the cleaner's checkpoint was below the log start";
+const EMPTY_EPOCH: &str = "a leader epoch without records was replaced";
 
 /// Phrases, and why their messages are harmless.
 const HARMLESS: &[(&[&str], &str)] = &[
@@ -166,6 +168,9 @@ const HARMLESS: &[(&[&str], &str)] = &[
         &["Found a corrupted index file", "Could not find offset index file"],
         "Kafka rebuilds the index from its segment",
     ),
+    (&["NetworkClient that has already been closed"], "a client was closed twice"),
+    (&["Resetting first dirty offset"], CLEANER_CHECKPOINT),
+    (&["caused truncation of conflicting entries"], EMPTY_EPOCH),
     (&["Performing controller activation"], "a controller election"),
     (
         &[
@@ -344,5 +349,21 @@ pub(in crate::broker) fn harmless(
     let reason = HARMLESS.iter().find(|(phrases, _)| phrases.contains(&phrase))?.1;
     // An error with these words rejects the config.
     let max_level = if reason == CONFIG_REMARK { LogLevel::Warn } else { LogLevel::Error };
-    (level <= max_level).then_some(reason)
+    (level <= max_level && has_harmless_values(reason, text) == Some(true)).then_some(reason)
+}
+
+/// Returns `None` if a value that `reason` depends on is missing.
+fn has_harmless_values(reason: &str, text: &str) -> Option<bool> {
+    Some(match reason {
+        CLEANER_CHECKPOINT => {
+            number::<i64>(text, "checkpointed offset ")? < number(text, "log start offset ")?
+        }
+        // A removed epoch had records unless it starts where the new one does.
+        EMPTY_EPOCH => {
+            let mut starts = text.split("startOffset=").skip(1).map(|it| number::<i64>(it, ""));
+            let new = starts.next()?;
+            starts.next()? == new && starts.all(|it| it == new)
+        }
+        _ => true,
+    })
 }

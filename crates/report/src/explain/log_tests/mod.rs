@@ -2,7 +2,10 @@
 
 mod brokers;
 mod clients;
+mod products;
 mod recorded;
+mod repeating;
+mod stalls;
 mod subsets;
 
 use checkers::diagnosis::overview::{Overview, overview};
@@ -11,9 +14,18 @@ use import::{Input, Options, Source, convert};
 use super::overview_report;
 
 fn overview_with(name: &str, log: &[u8], options: &Options) -> Overview {
-    let file = Input { name: name.to_owned(), bytes: log.to_vec() };
-    let history = convert(&[&file as &dyn Source], options).unwrap().into_history().unwrap();
-    overview(&history, &[]).unwrap()
+    overview_of_inputs(&[Input { name: name.to_owned(), bytes: log.to_vec() }], options)
+}
+
+/// Each file is a name and a text.
+fn overview_of_files(files: &[(&str, &str)]) -> Overview {
+    let input = |&(name, text): &(&str, &str)| Input { name: name.to_owned(), bytes: text.into() };
+    overview_of_inputs(&files.iter().map(input).collect::<Vec<_>>(), &Options::default())
+}
+
+fn overview_of_inputs(files: &[Input], options: &Options) -> Overview {
+    let files: Vec<_> = files.iter().map(|it| it as &dyn Source).collect();
+    overview(&convert(&files, options).unwrap().into_history().unwrap(), &[]).unwrap()
 }
 
 /// Returns the screen for `overview`, on one line.
