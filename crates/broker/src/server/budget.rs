@@ -1,12 +1,16 @@
 //! Memory budgets shared by connections.
 //!
 //! A request's share grows as its bytes arrive. Partial requests could then hold the whole budget
-//! and wait for each other, so one share at a time may overdraw it.
+//! and wait for each other, so one share at a time may overdraw it. A share that cannot grow evicts
+//! the [requests that wait](super::waiters) with more than half of the budget.
 
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::sleep;
+
+use crate::server::waiters::{PATIENCE, Ticket, Waiters};
 
 /// A pool of bytes. Callers wait if too few are available.
 #[derive(Clone, Debug)]
@@ -17,6 +21,7 @@ pub struct Budget {
     all: u32,
     /// The number of shares that wait to grow.
     waiting: watch::Sender<usize>,
+    waiters: Arc<Waiters>,
 }
 
 /// A reservation from a [`Budget`], released on drop.
@@ -54,7 +59,8 @@ impl Budget {
     pub(crate) fn new(bytes: usize) -> Self {
         let all = u32::try_from(bytes / UNIT).unwrap_or(u32::MAX >> 3).clamp(1, u32::MAX >> 3);
         let [kilobytes, overdraft] = [all as usize, 1].map(Semaphore::new).map(Arc::new);
-        Self { kilobytes, overdraft, all, waiting: watch::Sender::new(0) }
+        let waiters = Waiters::new(bytes / 2);
+        Self { kilobytes, overdraft, all, waiting: watch::Sender::new(0), waiters }
     }
 
     /// Waits to reserve `bytes`, capped at the whole budget.
@@ -77,13 +83,14 @@ impl Budget {
                     (permit, more) => *permit = more,
                 },
                 permit = Arc::clone(&self.overdraft).acquire_owned() => share.overdraft = permit.ok(),
-                never = self.count_as_waiting() => match never {},
+                never = self.demand_memory() => match never {},
             }
         }
         share.bytes = share.bytes.max(bytes);
     }
 
-    async fn count_as_waiting(&self) -> Infallible {
+    /// Makes long polls return at once, and later evicts other requests that wait.
+    async fn demand_memory(&self) -> Infallible {
         struct Waiting<'a>(&'a watch::Sender<usize>);
         impl Drop for Waiting<'_> {
             fn drop(&mut self) {
@@ -92,7 +99,20 @@ impl Budget {
         }
         self.waiting.send_modify(|waiting| *waiting += 1);
         let _waiting = Waiting(&self.waiting);
-        std::future::pending().await
+        loop {
+            sleep(PATIENCE).await;
+            self.waiters.evict_stalled();
+        }
+    }
+
+    /// Declares that the holder of `share` waits, until the result is dropped. `evict` is notified
+    /// if it must release the share.
+    pub(super) fn hold_while_waiting(&self, share: &Share, evict: &Arc<Notify>) -> Option<Ticket> {
+        let bytes = match share.overdraft {
+            Some(_) => usize::MAX,
+            None => share.bytes.next_multiple_of(UNIT),
+        };
+        (bytes > 0).then(|| self.waiters.enter(bytes, evict))
     }
 
     /// Waits until a share cannot grow.
@@ -123,6 +143,9 @@ impl Budget {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+    use tokio::time::timeout;
+
     use super::*;
 
     #[test]
@@ -136,10 +159,8 @@ mod tests {
         assert_eq!(budget.take_now(6 * UNIT, UNIT).unwrap().bytes(), 6 * UNIT);
     }
 
-    #[test]
-    fn only_one_growing_share_at_a_time_overdraws_the_budget() {
-        use futures_util::FutureExt as _;
-
+    #[tokio::test]
+    async fn only_one_growing_share_at_a_time_overdraws_the_budget() {
         let budget = Budget::new(8 * UNIT);
         let grows = |share: &mut Share, units| budget.grow(share, units * UNIT).now_or_never();
         let (mut first, mut second) = (Share::EMPTY, Share::EMPTY);
@@ -150,6 +171,38 @@ mod tests {
         assert!(grows(&mut second, 5).is_some());
         second.shrink_to(UNIT);
         assert_eq!(budget.take_now(7 * UNIT, 7 * UNIT).map(|rest| rest.bytes()), Some(7 * UNIT));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_requests_keep_half_of_a_budget_that_another_request_lacks() {
+        let budget = Budget::new(8 * UNIT);
+        let mut held = Vec::new();
+        // The last share is the overdraft.
+        for units in [3, 2, 1, 2, 1] {
+            let (mut share, evict) = (Share::EMPTY, Arc::default());
+            budget.grow(&mut share, units * UNIT).await;
+            held.push((budget.hold_while_waiting(&share, &evict), share, evict));
+        }
+        sleep(PATIENCE * 10).await;
+        let mut lacking = Share::EMPTY;
+        let mut evicted_within = async |time, held: &[(_, _, Arc<Notify>)]| {
+            timeout(time, budget.grow(&mut lacking, UNIT)).await.unwrap_err();
+            held.iter().map(|it| it.2.notified().now_or_never().is_some()).collect::<Vec<_>>()
+        };
+        assert_eq!(evicted_within(PATIENCE / 2, &held).await, [false; 5]);
+        assert_eq!(evicted_within(PATIENCE * 3 / 2, &held).await, [false, true, false, true, true]);
+
+        // Requests that finish in time are only busy.
+        let busy = async {
+            for _ in 0..8 {
+                for (ticket, share, evict) in &mut held {
+                    *ticket = budget.hold_while_waiting(share, evict);
+                }
+                sleep(PATIENCE / 2).await;
+            }
+        };
+        let _ = tokio::join!(busy, timeout(PATIENCE * 4, budget.grow(&mut lacking, UNIT)));
+        assert!(held.iter().all(|it| it.2.notified().now_or_never().is_none()));
     }
 
     #[tokio::test]

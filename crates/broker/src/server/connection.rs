@@ -8,6 +8,7 @@
 //! |---|---|
 //! | for the next request, a whole body, memory or room in the queue | `connections.max.idle.ms` |
 //! | for more bytes of a body, or for the peer to read a response | `connection.write.timeout.ms` |
+//! | for a response, with memory that other requests need | see [`waiters`](super::waiters) |
 //! | for the memory of a large response | 1 s |
 //! | for the last responses after the peer has closed its side | the lower of the two |
 
@@ -46,6 +47,7 @@ const UNRESERVED_BYTES: usize = 4 * 1024;
 const UNRESERVED_HANDLING_BYTES: usize = 256 * 1024;
 /// Maximum wait for the memory of a response that is already built.
 const RESPONSE_MEMORY_TIMEOUT: Duration = Duration::from_secs(1);
+const EVICTED: &str = "its requests wait, and others need their part of queued.max.request.bytes";
 
 /// A pending request and its memory reservation.
 struct InFlight {
@@ -86,6 +88,7 @@ pub(super) async fn run(
     let end = tokio::select! {
         biased;
         () = stopped(&mut stop) => Err(End::Closed),
+        () = origin.evict.notified() => Err(End::Evicted),
         end = reading => end,
     };
     let broker = heartbeats_of.load(Ordering::Relaxed);
@@ -95,12 +98,19 @@ pub(super) async fn run(
     origin.is_closed.send_replace(true);
     if matches!(end, Ok(()) | Err(End::InvalidRequest(_))) {
         // Finish responding to the requests already read.
-        drop(timeout(limits.write.min(limits.idle), &mut writer).await);
+        tokio::select! {
+            biased;
+            _ = timeout(limits.write.min(limits.idle), &mut writer) => {}
+            () = origin.evict.notified() => {}
+        }
     }
     writer.abort();
     match end {
         Ok(()) | Err(End::Closed) => {}
         Err(End::Idle) => debug!(%peer, "closing idle connection"),
+        Err(End::Evicted) => {
+            warn!(%peer, listener = origin.listener, reason = EVICTED, "connection closed")
+        }
         Err(End::InvalidRequest(reason)) => {
             warn!(%peer, listener = origin.listener, reason, "connection closed");
         }
@@ -117,6 +127,7 @@ enum End {
     Idle,
     /// Responses can no longer be delivered.
     Closed,
+    Evicted,
     InvalidRequest(String),
 }
 
@@ -153,12 +164,19 @@ async fn read_requests(
             let reserved = timeout(limits.idle, origin.requests.grow(&mut share, bytes)).await;
             reserved.map_err(|_| End::Idle)?;
         }
-        let pending = match request.begin(services).map_err(End::InvalidRequest)? {
-            Handling::Started(pending) => pending,
-            Handling::Starting(starting) => {
-                let pending = starting.await;
-                share.shrink_to(for_handling);
-                pending
+        let mut handling = request.begin(services).map_err(End::InvalidRequest)?;
+        let pending = loop {
+            match handling {
+                Handling::Started(pending) => break pending,
+                Handling::Starting(starting) => {
+                    let pending = starting.await;
+                    share.shrink_to(for_handling);
+                    break pending;
+                }
+                Handling::Blocked(blocked) => {
+                    let _ticket = origin.requests.hold_while_waiting(&share, &origin.evict);
+                    handling = blocked.await;
+                }
             }
         };
         let queued = in_flight.send(InFlight { pending, queued: origin.enqueue(share) });

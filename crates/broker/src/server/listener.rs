@@ -63,6 +63,7 @@ pub(crate) async fn accept(
                 responses,
                 is_closed: watch::Sender::new(false),
                 queue: watch::Sender::default(),
+                evict: Arc::default(),
             };
             match for_quorum {
                 Some(runtime) if slot.is_none() && is_of_quorum(&stream).await => {

@@ -10,6 +10,8 @@
 //! - A connection's responses are sent, and its Produce requests append, in request order.
 //! - Memory for requests, their handling and their responses is reserved from budgets, and each
 //!   connection's queue is bounded. An exhausted budget delays large requests and shortens fetches.
+//! - Requests that wait cannot keep the memory from others. A response future may therefore be
+//!   dropped at any await.
 //! - A handler needs memory in proportion to the request's elements, plus at most one copy of the
 //!   state that they name. `tests/memory.rs` checks this for every API.
 //! - Clients share no budget or connection slot with other nodes, and hold none without a deadline.
@@ -25,6 +27,7 @@
 //! | request and response types | `request` |
 //! | sending responses, including sendfile | `sender` |
 //! | memory budgets | [`budget`] |
+//! | requests that hold memory while they wait | `waiters` |
 //! | listener roles | [`listener_kind`] |
 //! | the API registry and ApiVersions | [`api_versions`] |
 //! | API declarations | [`served_api`] |
@@ -52,6 +55,7 @@ mod sender;
 pub(crate) mod served_api;
 pub mod services;
 mod topic_creation;
+mod waiters;
 
 #[cfg(test)]
 mod library_check;

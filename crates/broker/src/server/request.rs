@@ -8,13 +8,14 @@ use std::sync::atomic::AtomicI32;
 
 use bytes::Bytes;
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request};
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, Notify, watch};
 
 use crate::log::LogSlice;
 use crate::log::file_cache::Lease;
 use crate::server::budget::{Budget, Share};
 use crate::server::fetch_session::FetchSession;
 use crate::server::listener_kind::ListenerKind;
+use crate::server::waiters::Ticket;
 use crate::wire::frame::encode_response;
 use crate::wire::header::Header;
 
@@ -35,6 +36,8 @@ pub(super) struct Origin {
     /// True once the peer has closed its side of the connection.
     pub is_closed: watch::Sender<bool>,
     pub queue: watch::Sender<Queue>,
+    /// Notified if the connection must close, because its requests wait with memory that others need.
+    pub evict: Arc<Notify>,
 }
 
 impl Origin {
@@ -62,7 +65,8 @@ impl Origin {
             queue.requests += 1;
             queue.reserving += usize::from(share.bytes() > 0);
         });
-        Queued { queue: self.queue.clone(), share }
+        let ticket = self.requests.hold_while_waiting(&share, &self.evict);
+        Queued { queue: self.queue.clone(), share, _ticket: ticket }
     }
 }
 
@@ -79,6 +83,7 @@ pub(super) struct Queue {
 pub(super) struct Queued {
     queue: watch::Sender<Queue>,
     share: Share,
+    _ticket: Option<Ticket>,
 }
 
 impl Drop for Queued {
@@ -128,9 +133,11 @@ pub(super) type Pending = Pin<Box<dyn Future<Output = Reply> + Send>>;
 /// A request whose handler has returned.
 pub(super) enum Handling {
     Started(Pending),
-    /// Work remains that must finish before the connection's next request starts. The result
-    /// must not refer to the request's frame, whose memory is then released.
+    /// Work remains that must finish before the connection's next request starts. It must not wait
+    /// for others. The result must not refer to the request's frame, whose memory is then released.
     Starting(Pin<Box<dyn Future<Output = Pending> + Send>>),
+    /// The request, and so the connection's next one, must wait for others before it can start.
+    Blocked(Pin<Box<dyn Future<Output = Self> + Send>>),
 }
 
 impl Handling {

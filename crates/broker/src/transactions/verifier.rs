@@ -133,8 +133,10 @@ fn request(
     let topics = by_topic(&partitions).into_iter().map(|(topic, indexes)| {
         AddPartitionsToTxnTopic::default().with_name(topic_name(topic)).with_partitions(indexes)
     });
+    // The decoded ID would keep a Produce request's frame in the queue after its connection ends.
+    let id = TransactionalId(id.to_string().into());
     let mut request = AddPartitionsToTxnTransaction::default()
-        .with_transactional_id(id.clone())
+        .with_transactional_id(id)
         .with_producer_id(ProducerId(producer.id))
         .with_producer_epoch(producer.epoch)
         .with_verify_only(protocol == Protocol::V1)

@@ -85,16 +85,14 @@ fn begin(incoming: IncomingRequest, services: Arc<NodeServices>) -> Handling {
     };
     let (header, listener) =
         (Header { client_id: None, ..incoming.header }, incoming.origin.listener);
-    #[expect(clippy::async_yields_async, reason = "the connection awaits the response separately")]
-    let starting = async move {
-        let verified = if transactional_batches(&request).next().is_none() {
-            Ok(Guards::new())
-        } else {
-            verify(&request, header.api_version, &services).await
-        };
-        start(request, &verified, (header, listener), services).await
-    };
-    Handling::Starting(Box::pin(starting))
+    if transactional_batches(&request).next().is_none() {
+        let starting = start(request, Ok(Guards::new()), (header, listener), services);
+        return Handling::Starting(Box::pin(starting));
+    }
+    Handling::Blocked(Box::pin(async move {
+        let verified = verify(&request, header.api_version, &services).await;
+        Handling::Starting(Box::pin(start(request, verified, (header, listener), services)))
+    }))
 }
 
 fn transactional_batches(
@@ -148,14 +146,14 @@ async fn verify(request: &ProduceRequest, version: i16, services: &NodeServices)
 /// Appends the request's batches in order. The returned future waits for replication if required.
 async fn start(
     request: ProduceRequest,
-    verified: &Verified,
+    verified: Verified,
     (header, listener): (Header, String),
     services: Arc<NodeServices>,
 ) -> Pending {
     let acks = request.acks;
     let until = Instant::now()
         + Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or_default());
-    let topics = append_all(request, verified, &services).await;
+    let topics = append_all(request, &verified, &services).await;
     if acks == 0 {
         let failed = topics.iter().flat_map(|topic| &topic.partitions).find_map(|started| {
             started.outcome.as_ref().err().map(|rejected| rejected.reason.clone())

@@ -4,9 +4,11 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::sync::mpsc;
 
+use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use kafka_protocol::messages::{GroupId, JoinGroupRequest};
 use nix::sys::stat::Mode;
 
-use super::resources::{frame, send};
+use super::resources::{frame, frame_of, send};
 use super::*;
 
 /// Sends ApiVersions v0 without using the runtime, and waits for the response to start.
@@ -53,4 +55,38 @@ async fn long_polls_give_up_the_memory_that_a_write_needs() {
         ended = tokio::io::copy(&mut polls, &mut responses) => panic!("{ended:?}"),
         () = async { for _ in 0..20 { node.produce(1, 1).await; } } => {}
     }
+}
+
+#[tokio::test]
+async fn joins_that_wait_for_a_rebalance_give_up_the_memory_that_a_write_needs() {
+    let budget = ("queued.max.request.bytes", "1048576");
+    let mut node = TestNode::with(&[budget, ("group.initial.rebalance.delay.ms", "0")]).await;
+    let join = |bytes| {
+        let protocol = JoinGroupRequestProtocol::default().with_metadata(vec![0; bytes].into());
+        JoinGroupRequest::default()
+            .with_group_id(GroupId("g".into()))
+            .with_session_timeout_ms(600_000)
+            .with_rebalance_timeout_ms(600_000)
+            .with_protocol_type("consumer".into())
+            .with_protocols(vec![protocol.with_name("range".into())])
+    };
+    let find = FindCoordinatorRequest::default().with_key("g".into());
+    node.client.call(3, &find, TIMEOUT).await.unwrap();
+    retry("join", async || {
+        (node.client.call(1, &join(0), TIMEOUT).await.unwrap().error_code == 0).then_some(())
+    })
+    .await;
+    // The first member never joins again. The others need the budget, the overdraft and more.
+    let mut members = Vec::new();
+    for _ in 0..16 {
+        members.push(send(&node.addresses[0], &frame_of(&join(100_000), 1)).await);
+    }
+    for _ in 0..3 {
+        node.produce(0, 9).await;
+    }
+    let is_open = |member: &&tokio::net::TcpStream| {
+        member.try_read(&mut [0]).is_err_and(|it| it.kind() == std::io::ErrorKind::WouldBlock)
+    };
+    let open = members.iter().filter(is_open).count();
+    assert!((5..16).contains(&open), "{open} members still wait");
 }

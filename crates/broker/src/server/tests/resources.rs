@@ -1,8 +1,8 @@
 //! Stalled and closed connections must not keep resources from other connections.
 
 use bytes::{BufMut as _, BytesMut};
-use kafka_protocol::messages::{ApiKey, RequestHeader};
-use kafka_protocol::protocol::Encodable as _;
+use kafka_protocol::messages::RequestHeader;
+use kafka_protocol::protocol::{Encodable as _, Request};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -23,10 +23,14 @@ pub(super) async fn send(address: &str, bytes: &[u8]) -> TcpStream {
 }
 
 pub(super) fn frame(request: &FetchRequest) -> Vec<u8> {
+    frame_of(request, 12)
+}
+
+pub(super) fn frame_of<R: Request>(request: &R, version: i16) -> Vec<u8> {
     let mut body = BytesMut::new();
-    let header = RequestHeader::default().with_request_api_key(ApiKey::Fetch as i16);
-    header.with_request_api_version(12).encode(&mut body, 2).unwrap();
-    request.encode(&mut body, 12).unwrap();
+    let header = RequestHeader::default().with_request_api_key(R::KEY);
+    header.with_request_api_version(version).encode(&mut body, R::header_version(version)).unwrap();
+    request.encode(&mut body, version).unwrap();
     let mut frame = u32::try_from(body.len()).unwrap().to_be_bytes().to_vec();
     frame.put(body);
     frame
