@@ -2,7 +2,7 @@
 
 use crate::partition::progress::FollowerProgress;
 use crate::partition::{BrokerState, Brokers};
-use crate::types::{BrokerEpoch, NodeId, Offset};
+use crate::types::{BrokerEpoch, Millis, NodeId, Offset};
 
 /// R2: returns true if the broker is registered, neither fenced nor in controlled shutdown, and
 /// last fetched with its current broker epoch (R3).
@@ -27,6 +27,17 @@ pub fn is_in_sync(follower_end: Offset, high_watermark: Offset, epoch_start: Off
     follower_end >= high_watermark && follower_end >= epoch_start
 }
 
+/// R4: returns true if a follower that is in sync must still stay out of an ISR below its minimum.
+/// The high watermark then stands still, so it does not show whether R6 would remove the follower
+/// again (KAFKA-19996).
+pub(super) fn lags_below_min_isr(
+    progress: &FollowerProgress,
+    is_below_min_isr: bool,
+    (log_end, now, lag_max_ms): (Offset, Millis, u64),
+) -> bool {
+    is_below_min_isr && !progress.is_caught_up(log_end, now, lag_max_ms)
+}
+
 /// R1: returns true if the leader should propose adding the replica that just fetched to the ISR.
 pub fn may_enter(
     id: NodeId,
@@ -47,7 +58,6 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::types::Millis;
 
     fn brokers(state: BrokerState) -> BTreeMap<NodeId, BrokerState> {
         BTreeMap::from([(NodeId(2), state)])

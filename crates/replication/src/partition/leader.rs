@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::metadata::PartitionState;
 use crate::partition::Brokers;
-use crate::partition::eligibility::may_enter;
+use crate::partition::eligibility::{lags_below_min_isr, may_enter};
 use crate::partition::high_watermark::{candidate, effective_min_isr, may_advance, raised};
 use crate::partition::isr_change::{
     AfterError, AlterPartitionError, AlterPartitionOk, IsrProposal, ProposalKind, after_error,
@@ -237,7 +237,12 @@ impl Leader {
             (self.high_watermark, self.epoch_start),
             brokers,
         );
-        let propose = entered.then(|| {
+        let lags = lags_below_min_isr(
+            &progress,
+            !may_advance(self.isr.len(), self.effective_min_isr()),
+            (self.log_end, fetch.now, self.settings.lag_max_ms),
+        );
+        let propose = (entered && !lags).then(|| {
             let mut isr = self.isr.clone();
             isr.insert(fetch.from);
             self.propose(ProposalKind::Expand(fetch.from), &isr, brokers)
@@ -497,6 +502,23 @@ mod tests {
     fn has_current_broker_epoch(leader: &Leader, id: NodeId) -> bool {
         let stored = leader.followers.get(&id).and_then(|progress| progress.broker_epoch);
         epochs_match(stored, brokers().broker(id).map(|broker| broker.epoch))
+    }
+
+    #[test]
+    fn r4_follower_joins_an_isr_below_its_minimum_only_once_it_has_caught_up() {
+        let joins = |min_insync_replicas, offsets: [i64; 3]| {
+            let mut leader = leader(&[1, 2]);
+            leader.set_settings(Settings { lag_max_ms: 1_000, min_insync_replicas });
+            offsets.into_iter().zip(1..).position(|(offset, round)| {
+                // Broker 2 does not fetch, so the high watermark stays at 10 in either case.
+                let _ = leader.appended(Offset(round * 100), Millis(1), &brokers());
+                leader.fetched(fetch(3, offset, 1), &brokers()).unwrap().propose.is_some()
+            })
+        };
+        assert_eq!(joins(3, [10, 99, 199]), None);
+        assert_eq!(joins(3, [10, 99, 200]), Some(2), "the log end as of its previous fetch");
+        assert_eq!(joins(3, [100, 100, 100]), Some(0));
+        assert_eq!(joins(2, [10, 99, 199]), Some(0), "the ISR has its minimum size");
     }
 
     #[test]

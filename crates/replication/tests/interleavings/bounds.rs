@@ -106,6 +106,12 @@ pub(crate) const SMALL: &[Bound] = &[
         budgets: &[(2, &[Write]), (2, &[Timeout]), (1, &[LateAlter])],
     },
     Bound {
+        name: "slow follower below the minimum ISR",
+        setup: TWO,
+        prefix: &[],
+        budgets: &[(2, &[Write]), (2, &[Timeout])],
+    },
+    Bound {
         name: "new leader",
         setup: THREE,
         prefix: &[

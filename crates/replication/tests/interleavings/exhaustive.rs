@@ -9,7 +9,7 @@ use stateright::{Checker, Model, Property};
 
 use crate::bounds::{self, Bound, MAX_BUDGETS};
 use crate::cluster::{Cluster, Setup};
-use crate::invariants::Violation;
+use crate::invariants::{Violation, flapping};
 use crate::steps::{Kind, STEPS, Step};
 use crate::trace::{Trace, format_script};
 
@@ -19,7 +19,6 @@ const SAFETY: &str = "safety";
 struct Search {
     bound: Bound,
     assumes_failure_bound: bool,
-    #[cfg_attr(not(feature = "seeded-bugs"), expect(dead_code, reason = "this build has no bugs"))]
     bug: Option<Bug>,
 }
 
@@ -58,7 +57,12 @@ impl Model for Search {
     fn next_state(&self, state: &Self::State, (step, spent): Self::Action) -> Option<Self::State> {
         #[cfg(feature = "seeded-bugs")]
         let _on = self.bug.map(Bug::on_here);
-        Some((state.0.after(step)?, spent))
+        let mut next = state.0.after(step)?;
+        // The counterexample of a seeded bug must be a harmful schedule.
+        if self.bug.is_none() && self.assumes_failure_bound {
+            next.observer.violation = next.observer.violation.or(flapping(&state.0, &next));
+        }
+        Some((next, spent))
     }
 
     fn within_boundary(&self, (cluster, _): &Self::State) -> bool {

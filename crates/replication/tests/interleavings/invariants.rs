@@ -25,6 +25,8 @@ pub(crate) enum Violation {
     HighWatermarkAboveLogEnd(NodeId),
     HighWatermarkDecreased(NodeId),
     LeaderOutsideIsr(NodeId),
+    /// This leader's ISR flaps, which harms no record.
+    LaggingFollowerProposed(NodeId),
 }
 
 /// What the invariants and the failure bound need to know about earlier states.
@@ -109,6 +111,14 @@ impl Observer {
             Violation::LatestOffsetBelowCommitted(id),
         )
     }
+}
+
+/// Returns the violation if a leader has just proposed a follower that would leave the ISR again.
+pub(crate) fn flapping(before: &Cluster, after: &Cluster) -> Option<Violation> {
+    let is_pending = |node: &Node| node.leader().is_some_and(|it| it.pending().is_some());
+    let mut nodes = before.nodes.iter().zip(&after.nodes);
+    let (_, node) = nodes.find(|(old, new)| !is_pending(old) && new.proposes_lagging_follower())?;
+    Some(Violation::LaggingFollowerProposed(node.id))
 }
 
 fn check_high_watermark(previous: &Node, node: &Node) -> Result<(), Violation> {

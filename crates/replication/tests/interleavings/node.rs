@@ -6,10 +6,10 @@ use replication::metadata::Image;
 use replication::metadata::settings::{Defaults, effective_number};
 use replication::partition::{
     AlterPartitionError, AlterPartitionOk, Assignment, BrokerState, Brokers, Effects,
-    FollowerFetch, IsrProposal, Leader, Settings, Truncation, check_leader_epoch, diverging,
-    follower_high_watermark, on_becoming_follower, on_diverging,
+    FollowerFetch, IsrProposal, Leader, ProposalKind, Settings, Truncation, check_leader_epoch,
+    diverging, follower_high_watermark, on_becoming_follower, on_diverging,
 };
-use replication::types::{BrokerEpoch, LeaderEpoch, Millis, NodeId, Offset};
+use replication::types::{BrokerEpoch, LeaderEpoch, Millis, NodeId, Offset, PartitionEpoch};
 
 use crate::requests::{PARTITION, TOPIC};
 use crate::shared::Shared;
@@ -188,6 +188,27 @@ impl Node {
 
     pub(crate) fn tick(&mut self) {
         self.lead(Leader::tick);
+    }
+
+    /// Returns true if this leader, below its minimum ISR, proposes a follower that it would remove
+    /// again as soon as the controller has accepted it.
+    pub(crate) fn proposes_lagging_follower(&self) -> bool {
+        let Role::Leader(leader, now) = &self.role else { return false };
+        let Some(proposal @ IsrProposal { kind: ProposalKind::Expand(id), .. }) = leader.pending()
+        else {
+            return false;
+        };
+        let accepted = AlterPartitionOk {
+            leader_epoch: proposal.leader_epoch,
+            partition_epoch: PartitionEpoch(proposal.partition_epoch.0 + 1),
+            isr: proposal.isr.iter().map(|(id, _)| *id).collect(),
+            recovery: proposal.recovery,
+        };
+        let mut next = leader.clone();
+        let _ = next.on_response(proposal, Ok(accepted), *now, &self.image);
+        let shrink = next.tick(*now, &self.image).propose;
+        leader.isr().len() < leader.effective_min_isr()
+            && shrink.is_some_and(|it| it.isr.iter().all(|(member, _)| member != id))
     }
 
     pub(crate) fn fetch_request(&self) -> Option<FetchRequest> {
