@@ -22,10 +22,10 @@ use bytes::{Bytes, BytesMut};
 use replication::types::NodeId;
 use tokio::io::{BufReader, Interest, Ready};
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
-use tracing::{debug, warn};
+use tracing::debug;
 
 use crate::quorum::MAX_MESSAGE_BYTES;
 use crate::server::budget::{Budget, Share};
@@ -70,14 +70,16 @@ pub(super) async fn run(
     let (read, write) = stream.into_split();
     let (in_flight, responses) = mpsc::channel(MAX_IN_FLIGHT);
     let peer = origin.peer;
-    let write_timeout = limits.write;
-    let mut writer = tokio::spawn(write_responses(
-        write,
-        responses,
-        origin.responses.clone(),
-        write_timeout,
-        peer,
-    ));
+    let mut writer = tokio::spawn({
+        let (budget, listener) = (origin.responses.clone(), origin.listener.clone());
+        let limits = Arc::clone(&limits);
+        async move {
+            let sender = Sender { write, write_timeout: limits.write };
+            if let Err(reason) = write_responses(sender, responses, budget, peer).await {
+                limits.close_log.closed(peer, &listener, &reason);
+            }
+        }
+    });
     let reading = read_requests(
         BufReader::with_capacity(64 * 1024, read),
         &origin,
@@ -108,11 +110,9 @@ pub(super) async fn run(
     match end {
         Ok(()) | Err(End::Closed) => {}
         Err(End::Idle) => debug!(%peer, "closing idle connection"),
-        Err(End::Evicted) => {
-            warn!(%peer, listener = origin.listener, reason = EVICTED, "connection closed")
-        }
+        Err(End::Evicted) => limits.close_log.closed(peer, &origin.listener, EVICTED),
         Err(End::InvalidRequest(reason)) => {
-            warn!(%peer, listener = origin.listener, reason, "connection closed");
+            limits.close_log.closed(peer, &origin.listener, &reason);
         }
     }
 }
@@ -230,14 +230,13 @@ async fn reserve_response(budget: &Budget, held: Option<Share>, bytes: usize) ->
     Some(share)
 }
 
+/// Fails with the reason if the broker must close the connection.
 async fn write_responses(
-    write: OwnedWriteHalf,
+    mut sender: Sender,
     mut responses: mpsc::Receiver<InFlight>,
     budget: Budget,
-    write_timeout: Duration,
     peer: SocketAddr,
-) {
-    let mut sender = Sender { write, write_timeout };
+) -> Result<(), String> {
     while let Some(InFlight { pending, queued }) = responses.recv().await {
         let response = pending.await;
         drop(queued);
@@ -245,8 +244,7 @@ async fn write_responses(
             Reply::Frame { bytes, held } => {
                 let Some(held) = reserve_response(&budget, held, bytes.len()).await else {
                     let bytes = bytes.len();
-                    warn!(%peer, bytes, "response.memory.bytes is exhausted; connection closed");
-                    return;
+                    return Err(format!("response.memory.bytes has no room for {bytes} bytes"));
                 };
                 let sent = sender.send_bytes(&bytes).await;
                 drop(held);
@@ -258,25 +256,17 @@ async fn write_responses(
                 sent
             }
             Reply::Nothing => Ok(()),
-            Reply::Close(reason) => {
-                warn!(%peer, reason, "connection closed");
-                return;
-            }
+            Reply::Close(reason) => return Err(reason),
         };
         match sent {
             Ok(()) => {}
             Err(SendError::Broken(error)) => {
                 debug!(%peer, %error, "cannot send response");
-                return;
+                break;
             }
-            Err(SendError::TimedOut) => {
-                warn!(%peer, "timed out sending response; connection closed");
-                return;
-            }
-            Err(SendError::Cut) => {
-                warn!(%peer, "log truncated during sendfile; connection closed");
-                return;
-            }
+            Err(SendError::TimedOut) => return Err("timed out sending response".to_owned()),
+            Err(SendError::Cut) => return Err("log truncated during sendfile".to_owned()),
         }
     }
+    Ok(())
 }

@@ -5,10 +5,12 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::server::admission::Admission;
 use crate::server::budget::Budget;
+use crate::server::close_log::CloseLog;
 
 #[derive(Debug)]
 pub struct ConnectionLimits {
     pub(super) admission: Admission,
+    pub(super) close_log: CloseLog,
     /// Memory budget for buffering and handling the requests of clients.
     pub(super) requests: Budget,
     /// Other nodes have their own budgets, so that clients cannot stall replication or heartbeats.
@@ -27,6 +29,7 @@ impl ConnectionLimits {
     pub(crate) fn new(config: &Config, clients: usize) -> Self {
         Self {
             admission: Admission::new(clients),
+            close_log: CloseLog::default(),
             requests: Budget::new(config.limits.all_requests_bytes),
             node_requests: Budget::new(config.limits.all_requests_bytes),
             node_responses: Budget::new(config.limits.all_responses_bytes),

@@ -23,6 +23,7 @@
 //! | the accept loop | [`listener`] |
 //! | `max.connections` | `admission` |
 //! | request pipelining on one connection | `connection` |
+//! | warnings about closed connections | `close_log` |
 //! | limits shared by all connections | [`limits`] |
 //! | request and response types | `request` |
 //! | sending responses, including sendfile | `sender` |
@@ -42,6 +43,7 @@ mod admission;
 pub mod api;
 pub mod api_versions;
 pub mod budget;
+mod close_log;
 mod connection;
 mod dispatch;
 mod fetch_session;
