@@ -77,6 +77,7 @@ use crate::producers::Guard;
 use shard::{Change, Record, Shard};
 
 pub(crate) use crate::config::GroupSettings;
+pub(crate) use consumer::member::Pattern;
 
 /// Maximum length of a member ID or instance ID.
 const MAX_NAME_LEN: usize = 1024;

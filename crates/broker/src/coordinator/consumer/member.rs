@@ -31,7 +31,7 @@ pub(crate) fn by_topic(partitions: &Partitions) -> BTreeMap<TopicId, Vec<i32>> {
     topics
 }
 
-/// A subscription by regular expression, which must match a topic's whole name.
+/// A regular expression that must match a whole topic name or transactional ID.
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern {
     pub(crate) source: String,
@@ -48,8 +48,8 @@ impl Pattern {
         Some(Self { source: source.to_owned(), regex: compile(&format!("^(?:{translated})$"))? })
     }
 
-    pub(crate) fn matches(&self, topic: &str) -> bool {
-        self.regex.is_match(topic)
+    pub(crate) fn matches(&self, name: &str) -> bool {
+        self.regex.is_match(name)
     }
 }
 

@@ -36,7 +36,7 @@ use crate::wire::split_response::{Outside, encode_split};
 const MEMORY_WAIT: Duration = Duration::from_millis(100);
 
 pub(in crate::server) static FETCH: ServedApi = ServedApi::by_brokers(
-    (4, 17),
+    (4, 18),
     Request::of::<FetchRequest>(&[
         string("cluster_id").since(12).nullable().tagged(0),
         int32("replica_id").until(14),
@@ -61,6 +61,7 @@ pub(in crate::server) static FETCH: ServedApi = ServedApi::by_brokers(
                 int64("log_start_offset").since(5),
                 int32("partition_max_bytes"),
                 uuid("replica_directory_id").since(17).tagged(0),
+                // As in Kafka's brokers, this has no effect. KIP-1166 concerns only its quorum.
                 int64("high_watermark").since(18).tagged(1),
             ]),
         ]),

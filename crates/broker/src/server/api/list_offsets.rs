@@ -27,16 +27,20 @@ const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
 /// The last offset in tiered storage (KIP-1005), of which there is none.
 const LATEST_TIERED: i64 = -5;
+/// The first offset that awaits its upload to tiered storage (KIP-1023), of which there is none.
+const EARLIEST_PENDING_UPLOAD: i64 = -6;
 const NOT_FOUND: TimestampOffset = (-1, Offset::UNDEFINED, None);
 /// First version with `LATEST_TIERED`.
 const FIRST_WITH_TIERED: i16 = 9;
+/// First version with `EARLIEST_PENDING_UPLOAD`.
+const FIRST_WITH_PENDING_UPLOAD: i16 = 11;
 /// First version with leader epochs.
 const FIRST_WITH_EPOCHS: i16 = 4;
 /// Kafka's debugging replica ID, used to query a replica's own log end offset.
 const OBSERVER: i32 = -2;
 
 pub(in crate::server) static LIST_OFFSETS: ServedApi = ServedApi::by_brokers(
-    (1, 9),
+    (1, 11),
     Request::of::<ListOffsetsRequest>(&[
         int32("replica_id"),
         int8("isolation_level").since(2),
@@ -48,6 +52,7 @@ pub(in crate::server) static LIST_OFFSETS: ServedApi = ServedApi::by_brokers(
                 int64("timestamp"),
             ]),
         ]),
+        // This limits only lookups in tiered storage.
         int32("timeout_ms").since(10),
     ]),
     handled_by!(handle),
@@ -87,7 +92,7 @@ async fn handle(
             let reads_records = timestamp >= 0 || timestamp == MAX_TIMESTAMP;
             let found = match services.replica(of, index) {
                 Err(error) => Err(error),
-                Ok(_) if timestamp == LATEST_TIERED && version < FIRST_WITH_TIERED => {
+                Ok(_) if version < first_version_with(timestamp) => {
                     Err(ResponseError::UnsupportedVersion)
                 }
                 Ok(replica) if !reads_records => lookup(&replica),
@@ -116,6 +121,14 @@ async fn handle(
     ListOffsetsResponse::default().with_topics(topics)
 }
 
+const fn first_version_with(timestamp: i64) -> i16 {
+    match timestamp {
+        LATEST_TIERED => FIRST_WITH_TIERED,
+        EARLIEST_PENDING_UPLOAD => FIRST_WITH_PENDING_UPLOAD,
+        _ => 0,
+    }
+}
+
 type TimestampOffset = (i64, Offset, Option<LeaderEpoch>);
 
 /// T12: limits the result of a lookup to the last stable offset.
@@ -140,7 +153,9 @@ fn find(
         EARLIEST | EARLIEST_LOCAL => {
             replica.earliest(origin, known).map(|(offset, epoch)| (-1, offset, epoch))
         }
-        LATEST_TIERED => replica.earliest(origin, known).map(|_| NOT_FOUND),
+        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => {
+            replica.earliest(origin, known).map(|_| NOT_FOUND)
+        }
         MAX_TIMESTAMP => {
             replica.offset_of_max_timestamp(origin, known).map(|place| place.unwrap_or(NOT_FOUND))
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_transactions_response::{self as described, TopicData};
 use kafka_protocol::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ListTransactionsRequest,
@@ -11,6 +12,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::clock;
+use crate::coordinator::Pattern;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, handled_by};
 use crate::server::services::NodeServices;
@@ -56,9 +58,8 @@ fn description(transaction: &Transaction) -> described::TransactionState {
         .with_topics(topics.collect())
 }
 
-/// Version 2 is not served, because its ID filter is a regular expression.
 pub(in crate::server) static LIST_TRANSACTIONS: ServedApi = ServedApi::by_brokers(
-    (0, 1),
+    (0, 2),
     Request::of::<ListTransactionsRequest>(&[
         strings("state_filters"),
         int64s("producer_id_filters"),
@@ -73,15 +74,24 @@ async fn list(
     _incoming: &IncomingRequest,
     services: &Arc<NodeServices>,
 ) -> ListTransactionsResponse {
+    let failed =
+        |error: ResponseError| ListTransactionsResponse::default().with_error_code(error.code());
+    let source = request.transactional_id_pattern.as_deref().filter(|it| !it.is_empty());
+    let pattern = source.and_then(Pattern::new);
+    if source.is_some() && pattern.is_none() {
+        return failed(ResponseError::InvalidRegularExpression);
+    }
     let now_ms = clock::wall_ms();
     let found = services
         .transactions
         .coordinator
         .list(|transaction| matches(&request, transaction, now_ms));
-    let transactions = match found.await {
+    let mut transactions = match found.await {
         Ok(transactions) => transactions,
-        Err(error) => return ListTransactionsResponse::default().with_error_code(error.code()),
+        Err(error) => return failed(error),
     };
+    // An expression can be slow, so it is not matched under the coordinator's lock.
+    transactions.retain(|id, _| pattern.as_ref().is_none_or(|pattern| pattern.matches(id)));
     let states = transactions.into_iter().map(|(id, transaction)| {
         listed::TransactionState::default()
             .with_transactional_id(TransactionalId(StrBytes::from_string(id)))

@@ -1,9 +1,11 @@
 //! Requests of Kafka's tools, for features that this broker has only in part.
 
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::fetch_request::ReplicaState;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{
-    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeConfigsRequest, ListOffsetsRequest,
+    ApiKey, DescribeAclsRequest, DescribeClientQuotasRequest, DescribeConfigsRequest,
+    InitProducerIdRequest, ListOffsetsRequest, ListTransactionsRequest, TransactionalId,
 };
 
 use super::*;
@@ -28,6 +30,11 @@ async fn no_offset_is_tiered_and_a_request_searches_a_partition_once() {
     node.produce(0, 1).await;
     assert_eq!(node.list_offsets(9, &[-5]).await, [(0, -1)]);
     assert_eq!(node.list_offsets(8, &[-5]).await, [(ResponseError::UnsupportedVersion.code(), -1)]);
+    assert_eq!(node.list_offsets(11, &[-6]).await, [(0, -1)]);
+    assert_eq!(
+        node.list_offsets(10, &[-6]).await,
+        [(ResponseError::UnsupportedVersion.code(), -1)]
+    );
     let repeated = (ResponseError::InvalidRequest.code(), -1);
     assert_eq!(node.list_offsets(9, &[0, -3, -1]).await, [(0, 0), repeated, (0, 1)]);
 }
@@ -48,4 +55,45 @@ async fn broker_has_no_authorizer_no_quotas_and_one_logger() {
     let results = node.client.call(4, &request, TIMEOUT).await.unwrap().results;
     assert_eq!(results[0].configs[0].name.as_str(), "root");
     assert_eq!(results[1].error_code, ResponseError::InvalidRequest.code());
+}
+
+/// `kafka-replica-verification` sends the latest version, whichever the broker advertises.
+#[tokio::test]
+async fn fetch_of_the_debugging_replica_in_the_latest_version_returns_records() {
+    let mut node = TestNode::start().await;
+    let size = node.produce(0, 1).await;
+    let all = MetadataRequest::default().with_topics(None);
+    let id = node.client.call(12, &all, TIMEOUT).await.unwrap().topics[0].topic_id;
+    let state = ReplicaState::default().with_replica_id((-2).into());
+    let mut request = fetch_request(0).with_replica_state(state);
+    request.topics[0].topic_id = id;
+    let response = node.client.call(ApiKey::Fetch.valid_versions().max, &request, TIMEOUT).await;
+    let records = &response.unwrap().responses[0].partitions[0].records;
+    assert_eq!(records.as_ref().map(Bytes::len), Some(size));
+}
+
+#[tokio::test]
+async fn transactions_are_listed_by_a_pattern_of_their_whole_id() {
+    let mut node = TestNode::start().await;
+    let find = FindCoordinatorRequest::default().with_key("a".into()).with_key_type(1);
+    node.client.call(3, &find, TIMEOUT).await.unwrap();
+    for id in ["a", "ab", "ba"] {
+        let init = InitProducerIdRequest::default()
+            .with_transactional_id(Some(TransactionalId(id.into())))
+            .with_transaction_timeout_ms(60_000);
+        retry("initialize the producer", async || {
+            (node.client.call(4, &init, TIMEOUT).await.unwrap().error_code == 0).then_some(())
+        })
+        .await;
+    }
+    let invalid = ResponseError::InvalidRegularExpression.code();
+    for (pattern, error, expected) in
+        [("a.*", 0, &["a", "ab"][..]), ("", 0, &["a", "ab", "ba"]), ("a(", invalid, &[])]
+    {
+        let list =
+            ListTransactionsRequest::default().with_transactional_id_pattern(Some(pattern.into()));
+        let response = node.client.call(2, &list, TIMEOUT).await.unwrap();
+        let ids = response.transaction_states.iter().map(|it| it.transactional_id.as_str());
+        assert_eq!((response.error_code, &ids.collect::<Vec<_>>()[..]), (error, expected));
+    }
 }
