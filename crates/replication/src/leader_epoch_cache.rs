@@ -65,7 +65,7 @@ impl LeaderEpochCache {
         if self.latest().is_some_and(|last| epoch <= last.epoch) {
             return false;
         }
-        self.entries.retain(|entry| entry.start < start);
+        self.entries.truncate(self.entries.partition_point(|entry| entry.start < start));
         self.entries.push(EpochStart { epoch, start });
         true
     }

@@ -3,6 +3,8 @@
 //! Compaction retains the last record of a key, so the order of the offset records decides which
 //! offset applies, not the order of the markers.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::{Committed, TopicPartition};
 use crate::log::{Marker, Outcome};
 
@@ -14,36 +16,73 @@ pub(super) struct PendingOffset {
     pub(super) committed: Committed,
 }
 
-/// The offsets of open transactions with their producer IDs, in log order.
+/// The offsets of one group and partition with their producer IDs, in log order.
+type Candidates = Vec<(i64, PendingOffset)>;
+
+/// The offsets of open transactions. An operation visits only those of its group or producer.
 #[derive(Debug, Default)]
-pub(super) struct PendingOffsets(Vec<(i64, PendingOffset)>);
+pub(super) struct PendingOffsets {
+    /// No entry is empty.
+    by_group: BTreeMap<String, BTreeMap<TopicPartition, Candidates>>,
+    /// The groups and partitions of each transaction, including those whose offset is superseded.
+    by_producer: BTreeMap<i64, BTreeSet<(String, TopicPartition)>>,
+}
 
 impl PendingOffsets {
     pub(super) fn iter(&self) -> impl Iterator<Item = &PendingOffset> {
-        self.0.iter().map(|(_, offset)| offset)
+        self.by_group.values().flat_map(BTreeMap::values).flatten().map(|(_, offset)| offset)
+    }
+
+    pub(super) fn partitions_of(&self, group: &str) -> impl Iterator<Item = &TopicPartition> {
+        self.by_group.get(group).into_iter().flat_map(BTreeMap::keys)
     }
 
     pub(super) fn add(&mut self, producer_id: i64, offsets: Vec<PendingOffset>) {
-        self.0.extend(offsets.into_iter().map(|offset| (producer_id, offset)));
+        for offset in offsets {
+            let (group, partition) = (offset.group.clone(), offset.partition.clone());
+            let keys = self.by_producer.entry(producer_id).or_default();
+            keys.insert((group.clone(), partition.clone()));
+            let candidates = self.by_group.entry(group).or_default().entry(partition).or_default();
+            candidates.push((producer_id, offset));
+        }
     }
 
     /// Drops the offsets that a later non-transactional commit or tombstone replaces.
     pub(super) fn supersede(&mut self, group: &str, partition: &TopicPartition) {
-        self.0.retain(|(_, offset)| offset.group != group || offset.partition != *partition);
+        self.edit(group, partition, Vec::clear);
     }
 
-    /// Ends a transaction. Returns the offsets to apply, in log order.
+    /// Ends a transaction. Returns the offsets to apply, at most one for each group and partition.
     pub(super) fn end(&mut self, marker: &Marker) -> Vec<PendingOffset> {
-        let mut committed = Vec::new();
-        for (producer_id, offset) in std::mem::take(&mut self.0) {
-            if producer_id != marker.producer.id {
-                self.0.push((producer_id, offset));
-            } else if marker.outcome == Outcome::Commit {
-                self.supersede(&offset.group, &offset.partition);
-                committed.push(offset);
-            }
+        let (id, mut committed) = (marker.producer.id, Vec::new());
+        for (group, partition) in self.by_producer.remove(&id).unwrap_or_default() {
+            self.edit(&group, &partition, |candidates| {
+                let Some(last) = candidates.iter().rposition(|(of, _)| *of == id) else { return };
+                if marker.outcome == Outcome::Commit {
+                    committed.extend(candidates.drain(..=last).next_back().map(|(_, it)| it));
+                } else {
+                    candidates.retain(|(of, _)| *of != id);
+                }
+            });
         }
         committed
+    }
+
+    fn edit(
+        &mut self,
+        group: &str,
+        partition: &TopicPartition,
+        edit: impl FnOnce(&mut Candidates),
+    ) {
+        let Some(partitions) = self.by_group.get_mut(group) else { return };
+        let Some(candidates) = partitions.get_mut(partition) else { return };
+        edit(candidates);
+        if candidates.is_empty() {
+            partitions.remove(partition);
+        }
+        if partitions.is_empty() {
+            self.by_group.remove(group);
+        }
     }
 }
 
@@ -86,5 +125,17 @@ mod tests {
         assert_eq!(pending.iter().count(), 1);
         pending.supersede("g", &("t".to_owned(), 0));
         assert!(end(&mut pending, 2, Outcome::Commit).is_empty());
+    }
+
+    #[test]
+    fn partition_is_pending_until_its_last_transaction_ends() {
+        let mut pending = two_transactions();
+        let again = pending.iter().next().cloned().unwrap();
+        let committed = Committed { offset: 11, ..again.committed.clone() };
+        pending.add(1, vec![PendingOffset { committed, ..again }]);
+        assert!(end(&mut pending, 2, Outcome::Abort).is_empty());
+        assert_eq!(["g", "other"].map(|group| pending.partitions_of(group).count()), [1, 0]);
+        assert_eq!(end(&mut pending, 1, Outcome::Commit), [11]);
+        assert!(pending.by_group.is_empty() && pending.by_producer.is_empty());
     }
 }

@@ -228,8 +228,9 @@ impl Shard {
     /// T15: returns the partitions for which `group` has an offset in an open transaction, even if
     /// that write is not replicated yet.
     pub(super) fn unstable(&self, group: &str) -> BTreeSet<TopicPartition> {
-        let offsets = self.in_transactions.iter().chain(self.unreplicated());
-        offsets.filter(|it| it.group == group).map(|it| it.partition.clone()).collect()
+        let unreplicated = self.unreplicated().filter(|it| it.group == group);
+        let replicated = self.in_transactions.partitions_of(group);
+        replicated.chain(unreplicated.map(|it| &it.partition)).cloned().collect()
     }
 
     /// Yields the transactional offsets that are appended but not committed.

@@ -70,8 +70,9 @@ impl Log {
         Ok((position, next))
     }
 
-    /// Estimates the size of `from..end` in bytes. Returns 0 only for an empty range.
-    pub(crate) fn bytes_between(&self, from: Offset, end: Offset) -> u64 {
+    /// Estimates the size of `from..end` in bytes, up to `limit`, beyond which it visits no segment.
+    /// With a positive limit, returns 0 only for an empty range.
+    pub(crate) fn bytes_between(&self, from: Offset, end: Offset, limit: u64) -> u64 {
         if from >= end {
             return 0;
         }
@@ -79,6 +80,9 @@ impl Log {
         let mut bytes = 0;
         for (base, segment) in self.segments.range(first..end) {
             bytes += segment.size - segment.floor(from.max(*base)).min(segment.size);
+            if bytes >= limit {
+                return limit;
+            }
         }
         bytes.max(1)
     }

@@ -219,16 +219,17 @@ impl Partition {
         Ok(())
     }
 
-    /// Estimates the bytes available to `requester` from offset `from`, for long polling.
+    /// Estimates the bytes available to `requester` from offset `from`, up to `limit`.
     pub(crate) fn readable_bytes(
         &self,
         requester: &Requester,
         from: Offset,
         isolation: Isolation,
+        limit: u64,
     ) -> u64 {
         let state = self.lock();
         let end = readable_end(&state, requester, isolation);
-        if from < end { state.store.bytes_between(from, end) } else { 0 }
+        if from < end { state.store.bytes_between(from, end, limit) } else { 0 }
     }
 
     /// Returns the leader's last stable offset.

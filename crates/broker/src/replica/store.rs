@@ -286,7 +286,9 @@ impl Store {
         let has_state = self.snapshotted_producers > Offset::ZERO
             || self.producers.summaries().next().is_some();
         let has_gap = is_stopping && has_state && self.snapshotted_producers < self.log.start();
-        if self.log.bytes_between(self.snapshotted_producers.min(end), end) < least && !has_gap {
+        if self.log.bytes_between(self.snapshotted_producers.min(end), end, least) < least
+            && !has_gap
+        {
             return None;
         }
         let keeps_last = self.has_newest_snapshot && self.snapshotted_producers <= high_watermark;
@@ -534,8 +536,8 @@ impl Store {
         Ok(self.log.slice(from, end, max_bytes, at_least_one)?)
     }
 
-    pub(super) fn bytes_between(&self, from: Offset, end: Offset) -> u64 {
-        self.log.bytes_between(from, end)
+    pub(super) fn bytes_between(&self, from: Offset, end: Offset, limit: u64) -> u64 {
+        self.log.bytes_between(from, end, limit)
     }
 
     /// Returns a copy of the log for reads that are too slow for the partition's lock.

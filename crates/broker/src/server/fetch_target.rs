@@ -217,9 +217,9 @@ impl FetchTarget {
 
     pub(super) fn readable_bytes(&self) -> u64 {
         let (Ok(replica), true) = (&self.replica, self.gets_records) else { return 0 };
-        let readable = replica.readable_bytes(&self.read.requester, self.read.from, self.isolation);
         // The first batch is returned regardless of its size.
-        readable.min(self.read.max_bytes.max(MIN_RESERVATION_BYTES) as u64)
+        let limit = self.read.max_bytes.max(MIN_RESERVATION_BYTES) as u64;
+        replica.readable_bytes(&self.read.requester, self.read.from, self.isolation, limit)
     }
 }
 
