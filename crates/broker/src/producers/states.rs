@@ -1,10 +1,11 @@
 //! Tracks each producer's epoch, sequence numbers, last five batches and last marker (T11).
 //! Followers track the same state, so a new leader deduplicates identically.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use kafka_protocol::ResponseError;
 use replication::types::{LeaderEpoch, Offset};
+use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -132,9 +133,9 @@ struct Producer {
 }
 
 impl Producer {
-    fn new(epoch: i16, last_timestamp_ms: i64) -> Self {
+    fn new(epoch: i16) -> Self {
         let batches = VecDeque::with_capacity(RETAINED_BATCHES);
-        Self { epoch, batches, last_timestamp_ms, last_marker: None, written_ms: None }
+        Self { epoch, batches, last_timestamp_ms: -1, last_marker: None, written_ms: None }
     }
 
     fn last_sequence(&self) -> i32 {
@@ -165,7 +166,8 @@ pub struct ProducerDescription {
 /// The state of a partition's idempotent producers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProducerStates {
-    producers: BTreeMap<i64, Producer>,
+    /// Persistent, because truncations and snapshots copy it under the partition's lock.
+    producers: RedBlackTreeMapSync<i64, Producer>,
     #[serde(default, skip_serializing_if = "PartitionTransactions::is_empty")]
     pub(crate) transactions: PartitionTransactions,
 }
@@ -215,12 +217,17 @@ impl ProducerStates {
         Err(out_of_order(last))
     }
 
+    /// Returns a producer's state, which it creates if necessary.
+    fn entry(&mut self, id: i64, epoch: i16) -> Option<&mut Producer> {
+        if !self.producers.contains_key(&id) {
+            self.producers.insert_mut(id, Producer::new(epoch));
+        }
+        self.producers.get_mut(&id)
+    }
+
     /// Records a batch appended as leader or follower.
     pub(crate) fn appended(&mut self, facts: &BatchFacts) {
-        let producer = self
-            .producers
-            .entry(facts.producer_id)
-            .or_insert_with(|| Producer::new(facts.producer_epoch, facts.timestamp_ms));
+        let Some(producer) = self.entry(facts.producer_id, facts.producer_epoch) else { return };
         if producer.epoch != facts.producer_epoch {
             producer.epoch = facts.producer_epoch;
             producer.batches.clear();
@@ -247,8 +254,7 @@ impl ProducerStates {
 
     fn marker_appended(&mut self, batch: &Batch, marker: Marker) {
         let Marker { producer: ProducerEpoch { id, epoch }, outcome, .. } = marker;
-        let producer =
-            self.producers.entry(id).or_insert_with(|| Producer::new(epoch, batch.max_timestamp));
+        let Some(producer) = self.entry(id, epoch) else { return };
         if producer.epoch != epoch {
             producer.epoch = epoch;
             producer.batches.clear();
@@ -271,7 +277,8 @@ impl ProducerStates {
         &mut self,
         mut written_ms: impl FnMut(Offset) -> Option<i64>,
     ) {
-        for producer in self.producers.values_mut() {
+        for id in self.producers.keys().copied().collect::<Vec<_>>() {
+            let Some(producer) = self.producers.get_mut(&id) else { continue };
             producer.written_ms = producer.batches.back().and_then(|it| written_ms(it.last_offset));
         }
     }
@@ -331,11 +338,15 @@ impl ProducerStates {
     /// Removes producers whose last batch was written before `since_ms` and has no later timestamp,
     /// unless they have an open transaction.
     pub(crate) fn expire(&mut self, since_ms: i64) {
-        self.producers.retain(|id, producer| {
+        let is_live = |id: &i64, producer: &Producer| {
             producer.last_timestamp_ms >= since_ms
                 || producer.written_ms >= Some(since_ms)
                 || self.transactions.first_offset(*id).is_some()
-        });
+        };
+        let expired = self.producers.iter().filter(|(id, producer)| !is_live(id, producer));
+        for id in expired.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.producers.remove_mut(&id);
+        }
     }
 
     pub(crate) fn summaries(&self) -> impl Iterator<Item = ProducerSummary> {

@@ -196,12 +196,17 @@ impl Replicas {
             }
         }
         let mut changes = Vec::new();
+        let mut topics = image.topics_changed_since(before);
         // Delete first, because a new topic may reuse a deleted topic's name and directory.
-        self.delete_removed_replicas((before, image), &mut changes);
+        self.delete_removed_replicas((before, image), &topics, &mut changes);
         let all_changed = brokers_changed || !before.same_broker_settings(image);
+        if all_changed {
+            topics.extend(image.topics().map(|topic| topic.id));
+        }
         let mut updates = Vec::new();
+        let existing = topics.iter().filter_map(|id| image.topic(*id));
         // Earlier versions let clients create this topic, but its directory holds the quorum's log.
-        for topic in image.topics().filter(|topic| topic.name != METADATA_LOG) {
+        for topic in existing.filter(|topic| topic.name != METADATA_LOG) {
             let resource = Resource::Topic(topic.name.clone());
             let is_configured = !all_changed && before.same_settings(image, &resource);
             let known = before.topic(topic.id).filter(|_| is_configured);
@@ -222,7 +227,10 @@ impl Replicas {
         }
         self.has_opened.store(true, Ordering::Relaxed);
         self.set_strays_aside(image);
-        let gone = before.topics().filter(|topic| image.topic(topic.id).is_none());
+        let gone = topics
+            .iter()
+            .filter(|id| image.topic(**id).is_none())
+            .filter_map(|id| before.topic(*id));
         let topics_deleted = gone.map(|topic| (topic.id, topic.name.clone())).collect();
         Changes { leadership: changes, topics_deleted }
     }
@@ -346,11 +354,13 @@ impl Replicas {
     fn delete_removed_replicas(
         &self,
         (before, image): (&Image, &Image),
+        topics: &BTreeSet<TopicId>,
         changes: &mut Vec<LeadershipChange>,
     ) {
         let me = self.context.config.node;
-        let topics = before
-            .topics()
+        let topics = topics
+            .iter()
+            .filter_map(|id| before.topic(*id))
             .filter(|it| !image.topic(it.id).is_some_and(|now| std::ptr::eq(now, *it)));
         let gone: Vec<Arc<Partition>> = topics
             .flat_map(|it| {

@@ -1,12 +1,13 @@
 //! The metadata image: the state that results from applying the metadata log.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
+use rpds::RedBlackTreeMapSync as Map;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use uuid::Uuid;
 
+use crate::metadata::lineage::Lineage;
 pub use crate::metadata::record::PartitionState;
 use crate::metadata::record::{BrokerRegistration, Listener, PartitionChange, Record, Resource};
 use crate::types::{BrokerEpoch, NodeId, PartitionId, TopicId};
@@ -91,40 +92,40 @@ pub enum Refused {
     TopicExists(String),
 }
 
-/// The state built by replaying the metadata log. Cheap to clone: topics are copy-on-write.
+/// The state built by replaying the metadata log. Cheap to clone: a copy shares each topic and
+/// config until it changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Image {
     brokers: BTreeMap<NodeId, Broker>,
-    #[serde(with = "shared_topics")]
-    topics: BTreeMap<TopicId, Arc<Topic>>,
-    names: BTreeMap<String, TopicId>,
+    #[serde(with = "topics_as_list")]
+    topics: Map<TopicId, Topic>,
+    names: Map<String, TopicId>,
     #[serde(with = "settings_as_list")]
-    settings: BTreeMap<Resource, BTreeMap<String, String>>,
+    settings: Map<Resource, BTreeMap<String, String>>,
     next_producer_id: i64,
     features: BTreeMap<String, i16>,
+    #[serde(skip)]
+    lineage: Lineage,
 }
 
 /// Serializes the topic map as a list, since each topic contains its id.
-mod shared_topics {
-    use std::collections::BTreeMap;
-    use std::sync::Arc;
-
+mod topics_as_list {
     use serde::{Deserialize, Deserializer, Serializer};
 
-    use super::{Topic, TopicId};
+    use super::{Map, Topic, TopicId};
 
     pub(super) fn serialize<S: Serializer>(
-        topics: &BTreeMap<TopicId, Arc<Topic>>,
+        topics: &Map<TopicId, Topic>,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(topics.values().map(Arc::as_ref))
+        serializer.collect_seq(topics.values())
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(
         deserializer: D,
-    ) -> Result<BTreeMap<TopicId, Arc<Topic>>, D::Error> {
+    ) -> Result<Map<TopicId, Topic>, D::Error> {
         let topics: Vec<Topic> = Vec::deserialize(deserializer)?;
-        Ok(topics.into_iter().map(|topic| (topic.id, Arc::new(topic))).collect())
+        Ok(topics.into_iter().map(|topic| (topic.id, topic)).collect())
     }
 }
 
@@ -134,9 +135,9 @@ mod settings_as_list {
 
     use serde::{Deserialize, Deserializer, Serializer};
 
-    use super::Resource;
+    use super::{Map, Resource};
 
-    type Settings = BTreeMap<Resource, BTreeMap<String, String>>;
+    type Settings = Map<Resource, BTreeMap<String, String>>;
 
     pub(super) fn serialize<S: Serializer>(
         settings: &Settings,
@@ -177,14 +178,17 @@ impl Image {
                 if self.names.contains_key(name) || self.topics.contains_key(id) {
                     return Err(Refused::TopicExists(name.clone()));
                 }
-                self.names.insert(name.clone(), *id);
+                self.names.insert_mut(name.clone(), *id);
                 let topic = Topic { id: *id, name: name.clone(), partitions: BTreeMap::new() };
-                self.topics.insert(*id, Arc::new(topic));
+                self.topics.insert_mut(*id, topic);
+                self.lineage.push(*id);
             }
             Record::RemoveTopic { id } => {
-                let topic = self.topics.remove(id).ok_or(Refused::UnknownTopic(*id))?;
-                self.names.remove(&topic.name);
-                self.settings.remove(&Resource::Topic(topic.name.clone()));
+                let name = self.topic(*id).ok_or(Refused::UnknownTopic(*id))?.name.clone();
+                self.topics.remove_mut(id);
+                self.names.remove_mut(&name);
+                self.settings.remove_mut(&Resource::Topic(name.clone()));
+                self.lineage.push(*id);
             }
             Record::Partition { id, state } => {
                 self.topic_mut(id.topic)?.partitions.insert(id.index, state.clone());
@@ -223,13 +227,20 @@ impl Image {
     }
 
     fn set(&mut self, resource: &Resource, name: &str, value: Option<&String>) {
-        let settings = self.settings.entry(resource.clone()).or_default();
+        let mut settings = self.settings_of(resource);
         match value {
             Some(value) => drop(settings.insert(name.to_owned(), value.clone())),
             None => drop(settings.remove(name)),
         }
         if settings.is_empty() {
-            self.settings.remove(resource);
+            self.settings.remove_mut(resource);
+        } else {
+            self.settings.insert_mut(resource.clone(), settings);
+        }
+        if let Resource::Topic(topic) = resource
+            && let Some(id) = self.names.get(topic)
+        {
+            self.lineage.push(*id);
         }
     }
 
@@ -241,7 +252,15 @@ impl Image {
     }
 
     fn topic_mut(&mut self, id: TopicId) -> Result<&mut Topic, Refused> {
-        self.topics.get_mut(&id).map(Arc::make_mut).ok_or(Refused::UnknownTopic(id))
+        self.lineage.push(id);
+        self.topics.get_mut(&id).ok_or(Refused::UnknownTopic(id))
+    }
+
+    /// Returns the topics whose existence, partitions or configs may differ from those in `before`.
+    /// Unless that is one of this image's recent ancestors, those are all topics of both.
+    pub fn topics_changed_since(&self, before: &Self) -> BTreeSet<TopicId> {
+        let all = || self.topics.keys().chain(before.topics.keys()).copied().collect();
+        self.lineage.since(&before.lineage).unwrap_or_else(all)
     }
 
     /// All brokers, by id.
@@ -260,11 +279,11 @@ impl Image {
 
     /// All topics, by id.
     pub fn topics(&self) -> impl Iterator<Item = &Topic> {
-        self.topics.values().map(Arc::as_ref)
+        self.topics.values()
     }
 
     pub fn topic(&self, id: TopicId) -> Option<&Topic> {
-        self.topics.get(&id).map(Arc::as_ref)
+        self.topics.get(&id)
     }
 
     pub fn topic_by_name(&self, name: &str) -> Option<&Topic> {
@@ -312,8 +331,9 @@ impl Image {
     pub fn same_broker_settings(&self, other: &Self) -> bool {
         let is_of_broker =
             |resource: &Resource| matches!(resource, Resource::AllBrokers | Resource::Broker(_));
-        let mine = self.settings.iter().filter(|(resource, _)| is_of_broker(resource));
-        mine.eq(other.settings.iter().filter(|(resource, _)| is_of_broker(resource)))
+        // These resources sort first.
+        let mine = self.settings.iter().take_while(|(resource, _)| is_of_broker(resource));
+        mine.eq(other.settings.iter().take_while(|(resource, _)| is_of_broker(resource)))
     }
 
     /// Returns the first unallocated producer id.
@@ -408,6 +428,47 @@ mod tests {
             let mut after = image.clone();
             assert_eq!(after.apply(9, &record), Err(reason), "{record:?}");
             assert_eq!(after, image, "{record:?}");
+        }
+    }
+
+    #[test]
+    fn changed_topics_are_those_of_the_records_since_an_ancestor_and_otherwise_all() {
+        let [a, b, c] = [1, 2, 3].map(|id| TopicId(Uuid::from_u128(id)));
+        let id = PartitionId { topic: a, index: 0 };
+        let add_partition = Record::Partition { id, state: partition() };
+        let before = of(&[topic("a", a), add_partition.clone(), topic("b", b)]);
+        let after = |records: &[Record]| {
+            let mut image = before.clone();
+            records.iter().try_for_each(|record| image.apply(9, record)).unwrap();
+            image
+        };
+        let configure = setting(Resource::Topic("b".to_owned()), Some("5"));
+        for (records, expected) in [
+            (vec![registration(1)], vec![]),
+            (vec![add_partition], vec![a]),
+            (vec![Record::ChangePartition { id, change: PartitionChange::default() }], vec![a]),
+            (vec![configure.clone()], vec![b]),
+            (vec![Record::RemoveTopic { id: b }, topic("b", c)], vec![b, c]),
+            (vec![configure; 1_500], vec![a, b]),
+        ] {
+            assert_eq!(Vec::from_iter(after(&records).topics_changed_since(&before)), expected);
+        }
+        let (created, deleted) = (after(&[topic("c", c)]), after(&[Record::RemoveTopic { id: a }]));
+        assert_eq!(deleted.topics_changed_since(&created), [a, b, c].into());
+        let snapshot = serde_json::to_string(&deleted).unwrap();
+        let restored: Image = serde_json::from_str(&snapshot).unwrap();
+        assert_eq!(restored.topics_changed_since(&before), [a, b].into());
+    }
+
+    #[test]
+    fn broker_configs_are_compared_beside_those_of_any_other_resource() {
+        let name = || "a".to_owned();
+        let others = [Resource::Topic(name()), Resource::Group(name()), Resource::User(name())];
+        let before = of(&others.map(|it| setting(it, Some("5"))));
+        for resource in [Resource::AllBrokers, Resource::Broker(NodeId(1))] {
+            let mut after = before.clone();
+            after.apply(9, &setting(resource, Some("5"))).unwrap();
+            assert!(!after.same_broker_settings(&before));
         }
     }
 

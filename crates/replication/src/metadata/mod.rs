@@ -4,10 +4,12 @@
 //! |---|---|
 //! | its records | [`record`] |
 //! | the image | [`image`] |
+//! | the topics that differ between two images | `lineage` |
 //! | settings that topics and brokers may override | [`settings`] |
 //! | ignored broker configs | [`without_effect`] |
 
 pub mod image;
+mod lineage;
 pub mod record;
 pub mod settings;
 pub mod throttles;
