@@ -183,7 +183,7 @@ impl Fetchers {
         self.unfollow_elsewhere(partition, None);
     }
 
-    /// Makes the next request report the partition's new log start offset.
+    /// Makes the next request report the partition's new log start offset or first dirty offset.
     pub(super) fn revisit(&self, partition: PartitionId) {
         for source in lock(&self.sources).values() {
             let mut partitions = lock(&source.partitions);

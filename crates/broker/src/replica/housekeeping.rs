@@ -102,7 +102,10 @@ pub(super) fn compact(replicas: &Arc<Replicas>) {
             Ok(_) => {}
             Err(error) => warn!(partition = partition.key(), %error, "cannot compact log"),
         }
-        has_compacted |= partition.cleaned_to() != before;
+        if partition.cleaned_to() != before {
+            has_compacted = true;
+            replicas.fetchers.revisit(partition.id);
+        }
     }
     if has_compacted {
         log_failure(

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use replication::types::PartitionId;
+use replication::types::{Offset, PartitionId};
 
 use crate::replica::partition_fetch::PartitionFetch;
 
@@ -16,13 +16,22 @@ pub(super) struct LeaderSession {
     pub(super) fetches: BTreeMap<PartitionId, PartitionFetch>,
     /// The partitions whose fetch, or removal, the leader does not know.
     unsent: BTreeSet<PartitionId>,
+    /// The first dirty offset of each fetched partition, as of its last update.
+    cleaned_to: BTreeMap<PartitionId, Offset>,
 }
 
 impl LeaderSession {
     /// Sets the fetch of a partition, or removes it.
     pub(super) fn update(&mut self, id: PartitionId, fetch: Option<PartitionFetch>) {
         let position = |it: &PartitionFetch| (Arc::as_ptr(&it.partition), it.epoch, it.from);
-        if self.fetches.get(&id).map(position) != fetch.as_ref().map(position) {
+        let cleaned_to = fetch.as_ref().map(|it| it.partition.cleaned_to());
+        let known = match cleaned_to {
+            Some(offset) => self.cleaned_to.insert(id, offset),
+            None => self.cleaned_to.remove(&id),
+        };
+        if (self.fetches.get(&id).map(position), known)
+            != (fetch.as_ref().map(position), cleaned_to)
+        {
             self.unsent.insert(id);
         }
         match fetch {
@@ -55,7 +64,7 @@ impl LeaderSession {
 
 #[cfg(test)]
 mod tests {
-    use replication::types::{LeaderEpoch, NodeId, Offset};
+    use replication::types::{LeaderEpoch, NodeId};
 
     use super::*;
     use crate::replica::follow::FetchFrom;

@@ -53,6 +53,8 @@ pub struct Progress {
     pub leads: bool,
     pub high_watermark: Offset,
     pub log_end: Offset,
+    /// The first dirty offset.
+    pub cleaned_to: Offset,
     /// True once the replica is deleted, reassigned or shut down.
     pub closed: bool,
 }
@@ -198,6 +200,7 @@ impl Partition {
             leads: false,
             high_watermark,
             log_end: store.log_end(),
+            cleaned_to: store.cleaned_to(),
             closed: false,
         };
         let state = State {
@@ -508,8 +511,8 @@ impl Partition {
             (matches!(state.role, Role::Leader(_)), state.role.high_watermark());
         let (leader_epoch, log_end) = (state.role.leader_epoch(), state.store.log_end());
         let has_changed = self.progress.send_if_modified(|progress| {
-            let closed = progress.closed;
-            let new = Progress { leader_epoch, leads, high_watermark, log_end, closed };
+            let (cleaned_to, closed) = (state.store.cleaned_to(), progress.closed);
+            let new = Progress { leader_epoch, leads, high_watermark, log_end, cleaned_to, closed };
             std::mem::replace(progress, new) != new
         });
         if has_changed {

@@ -164,7 +164,7 @@ impl Partition {
 
     /// Returns the first dirty offset.
     pub(super) fn cleaned_to(&self) -> Offset {
-        self.lock().store.cleaned_to()
+        self.progress().cleaned_to
     }
 
     /// Wakes waiting requests, then flushes and closes the log.

@@ -20,7 +20,7 @@ use kafka_protocol::messages::{FetchRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use crate::replica::{Isolation, ReadRequest, Slot, Watchlist};
+use crate::replica::{Isolation, ReadRequest, Slot, Watchlist, cleaned_to};
 
 /// The session epoch of a full fetch that creates a session.
 const INITIAL_EPOCH: i32 = 0;
@@ -141,7 +141,8 @@ impl FetchSession {
             let topic = TopicName(StrBytes::from_string(requested.topic.to_string()));
             for partition in &requested.partitions {
                 let mut request = partition.clone();
-                request.unknown_tagged_fields.clear();
+                request.unknown_tagged_fields =
+                    cleaned_to::to_tags(cleaned_to::from_tags(&partition.unknown_tagged_fields));
                 let (topic_id, topic) = (requested.topic_id, topic.clone());
                 let key = (topic_id, topic.clone(), request.partition);
                 let slot = *self.slots.entry(key).or_insert(self.next_slot);
@@ -232,6 +233,7 @@ impl FetchSession {
 #[cfg(test)]
 mod tests {
     use kafka_protocol::messages::fetch_request::ForgottenTopic;
+    use replication::types::Offset;
 
     use super::*;
     use crate::net::connection::Connection;
@@ -315,6 +317,20 @@ mod tests {
         FetchSession::apply(&mut session, &mut next, 12).unwrap();
         let order = next.topics.iter().flat_map(|it| &it.partitions).map(|it| it.partition);
         assert_eq!(order.collect::<Vec<_>>(), [1, 0, 2]);
+    }
+
+    #[test]
+    fn incremental_fetch_has_the_last_first_dirty_offset_of_a_follower() {
+        let mut session = None;
+        FetchSession::apply(&mut session, &mut request((0, 0), &[(0, 0)]), 12).unwrap();
+        let id = session.as_ref().unwrap().id;
+        let mut changed = request((id, 1), &[(0, 9)]);
+        changed.topics[0].partitions[0].unknown_tagged_fields = cleaned_to::to_tags(Offset(7));
+        for mut next in [changed, request((id, 2), &[])] {
+            FetchSession::apply(&mut session, &mut next, 12).unwrap();
+            let tags = &next.topics[0].partitions[0].unknown_tagged_fields;
+            assert_eq!(cleaned_to::from_tags(tags), Offset(7));
+        }
     }
 
     #[tokio::test]

@@ -22,7 +22,6 @@ use crate::replica::{Partition, Progress};
 pub(super) struct Extent {
     pub(super) start: Offset,
     pub(super) progress: Progress,
-    cleaned_to: Offset,
     bytes: u64,
 }
 
@@ -37,10 +36,12 @@ pub(super) struct View {
 impl View {
     /// Reads what has changed since `view`. Also returns true if anything has.
     pub(super) fn update(view: Option<Self>, partition: &Arc<Partition>) -> Result<(Self, bool)> {
-        let (progress, cleaned_to) = (partition.progress(), partition.cleaned_to());
+        let progress = partition.progress();
         let start = partition.lock().store.log_start();
+        let cleaned_to = partition.lock().store.cleaned_to();
+        ensure!(progress.cleaned_to == cleaned_to, "the first dirty offset is not published");
         let bytes = partition.log_bytes();
-        let extent = Extent { start, progress, cleaned_to, bytes };
+        let extent = Extent { start, progress, bytes };
         let (end, high_watermark) = (progress.log_end, progress.high_watermark);
         ensure!(
             start <= high_watermark && high_watermark <= end,
@@ -54,7 +55,7 @@ impl View {
                 !still_leads || high_watermark >= old.progress.high_watermark,
                 "the leader's high watermark has decreased"
             );
-            if (old.start, old.cleaned_to) == (start, cleaned_to)
+            if (old.start, old.progress.cleaned_to) == (start, cleaned_to)
                 && old.progress.log_end <= end
                 && old.bytes <= bytes
             {
