@@ -206,6 +206,11 @@ impl Partition {
         if leader_only && !leads {
             return Err(ResponseError::NotLeaderOrFollower);
         }
+        // A consumer would skip the records that this follower lacks.
+        let is_consumer = matches!(request.requester, Requester::Consumer { .. });
+        if is_consumer && !leads && state.store.is_damaged() {
+            return Err(ResponseError::NotLeaderOrFollower);
+        }
         if let (Requester::Follower(follower), Role::Leader(leader)) =
             (request.requester, &state.role)
             && !leader.followers().any(|known| known.id == follower.from)
