@@ -9,7 +9,7 @@
 //! | the time of sessions, without the controller's own stalls | `session_clock` |
 
 mod active;
-mod session_clock;
+pub(crate) mod session_clock;
 /// The entries of the metadata log, and the image that results from them.
 pub mod entry {
     pub use crate::quorum::entry::*;

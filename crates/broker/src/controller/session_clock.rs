@@ -7,7 +7,7 @@
 use replication::types::Millis;
 
 #[derive(Debug)]
-pub(super) struct SessionClock {
+pub(crate) struct SessionClock {
     /// The longest time between two readings that is not a stall.
     max_step_ms: u64,
     read_at: Millis,
@@ -16,11 +16,11 @@ pub(super) struct SessionClock {
 
 impl SessionClock {
     /// Starts a clock that is read at least every `check_interval_ms`.
-    pub(super) const fn new(check_interval_ms: u64, real: Millis) -> Self {
+    pub(crate) const fn new(check_interval_ms: u64, real: Millis) -> Self {
         Self { max_step_ms: check_interval_ms.saturating_mul(2), read_at: real, now: real }
     }
 
-    pub(super) fn read(&mut self, real: Millis) -> Millis {
+    pub(crate) fn read(&mut self, real: Millis) -> Millis {
         let elapsed_ms = real.since(std::mem::replace(&mut self.read_at, real));
         self.now = self.now + elapsed_ms.min(self.max_step_ms);
         self.now

@@ -3,7 +3,7 @@
 use replication::controller::MIN_ISR;
 use replication::metadata::PartitionState;
 
-use super::steps::{Crash, Setup, Step};
+use super::steps::{Crash, Loss, Setup, Step};
 
 /// The failures since all replicas were last in sync.
 #[derive(Clone, Copy, Debug)]
@@ -12,6 +12,8 @@ pub(super) struct FailureBound {
     fsync: bool,
     /// One bit per broker that has crashed, lost data or was unregistered.
     suspects: u8,
+    /// One bit per broker that has lost files, and per broker that has lost an arbitrary one.
+    damaged: (u8, u8),
     has_lost_data: bool,
     lowest_min_isr: usize,
 }
@@ -20,7 +22,14 @@ impl FailureBound {
     /// Starts from a healthy partition whose effective `min.insync.replicas` is `min_isr`.
     pub(super) const fn new(setup: &Setup, min_isr: usize) -> Self {
         let Setup { has_elr, fsync, .. } = *setup;
-        Self { has_elr, fsync, suspects: 0, has_lost_data: false, lowest_min_isr: min_isr }
+        Self {
+            has_elr,
+            fsync,
+            suspects: 0,
+            damaged: (0, 0),
+            has_lost_data: false,
+            lowest_min_isr: min_isr,
+        }
     }
 
     /// Returns the state after `step`, or `None` if a loss would then be permitted.
@@ -31,7 +40,14 @@ impl FailureBound {
             self.has_lost_data |= crash != Crash::Kill && !self.fsync;
         }
         match step {
-            Step::Remove(id, _) => {
+            Step::Remove(id, loss) => {
+                // An arbitrary file can be the only evidence of another loss.
+                let is_arbitrary = matches!(loss, Loss::File(_) | Loss::HalfOfFile(_));
+                let (any, arbitrary) = self.damaged;
+                if (if is_arbitrary { any } else { arbitrary }) & (1 << id) != 0 {
+                    return None;
+                }
+                self.damaged = (any | (1 << id), arbitrary | (u8::from(is_arbitrary) << id));
                 self.suspects |= 1 << id;
                 self.has_lost_data = true;
             }

@@ -23,7 +23,8 @@ use super::view::View;
 use crate::clock::{self, SIMULATED_MS};
 use crate::log::crash_states;
 use crate::replica::store::SIMULATED_SNAPSHOT_BYTES;
-use crate::replica::{Isolation, housekeeping};
+use crate::replica::tests::read_as;
+use crate::replica::{Isolation, Partition, Requester, housekeeping};
 
 /// The year 2200, so that every file's modification time is in the past.
 pub(super) const START_MS: i64 = 7_258_118_400_000;
@@ -258,6 +259,10 @@ impl Cluster {
                 self.machines[id].set_fuse(Some((fsyncs, crash)));
                 Ok(true)
             }
+            Step::ControllerStalls { stalled_ms, running_ms } => {
+                let live = self.live_brokers();
+                self.controller.stall(stalled_ms, running_ms, &live).map(|()| true)
+            }
             _ => {
                 let is_new = self.controller.decide(step);
                 self.ledger.configured(self.controller.image());
@@ -267,6 +272,15 @@ impl Cluster {
                 Ok(is_new)
             }
         }
+    }
+
+    /// Returns the brokers whose heartbeats the controller accepts.
+    fn live_brokers(&self) -> Vec<NodeId> {
+        let brokers = self.controller.image().brokers().filter(|broker| {
+            let process = self.machines[id_of(broker.id)].process.as_ref();
+            process.is_some_and(|it| !it.must_register && it.broker_epoch() == broker.epoch)
+        });
+        brokers.map(|broker| broker.id).collect()
     }
 
     fn run_on_process(&mut self, id: Id, step: Step) -> Result<bool> {
@@ -404,6 +418,21 @@ impl Cluster {
         Ok(())
     }
 
+    /// A replica that knows of a loss is accountable for no record, so it must serve and lead none.
+    fn check_damaged(&mut self, id: Id, partition: &Partition) -> Result<()> {
+        self.stored[id] = None;
+        let state = self.controller.partition();
+        let is_electable = state.isr.iter().chain(&state.elr).any(|it| *it == node_id(id));
+        ensure!(
+            !is_electable || self.ledger.waiver.is_some(),
+            "it could be elected, but its log is damaged"
+        );
+        let requester = Requester::Consumer { leader_only: false };
+        let read = partition.read(&read_as(requester, partition.log_start().0, None));
+        ensure!(read.is_err(), "it serves consumers from a damaged log");
+        Ok(())
+    }
+
     /// Reads the broker's replica, and commits what its high watermark has passed. Returns true if
     /// the replica has changed.
     fn observe(&mut self, id: Id) -> Result<bool> {
@@ -417,6 +446,9 @@ impl Cluster {
             self.stored[id] = None;
         }
         let Some(partition) = machine.partition() else { return Ok(false) };
+        if partition.lock().store.is_damaged() {
+            return self.check_damaged(id, &partition).map(|()| false);
+        }
         let (view, has_changed) = View::update(view, &partition)?;
         if let Some(Stored { start, end, .. }) = self.stored[id].take() {
             let found = (view.extent.start, view.extent.progress.log_end);

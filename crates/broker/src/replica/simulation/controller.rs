@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use anyhow::{Result, ensure};
 use kafka_protocol::messages::alter_partition_response::PartitionData;
 use replication::controller::alter_partition::{self, IsrChangeRequest};
 use replication::controller::configs::{self, Operation};
@@ -19,13 +20,15 @@ use replication::types::{BrokerEpoch, NodeId, PartitionId, TopicId};
 use uuid::Uuid;
 
 use super::steps::{Id, Setup, Step};
-use crate::clock;
+use crate::clock::{self, SIMULATED_MS};
+use crate::controller::session_clock::SessionClock;
 use crate::quorum::entry::{Entry, Metadata};
 
 pub(super) const TOPIC: &str = "t";
 pub(super) const PARTITION: PartitionId =
     PartitionId { topic: TopicId(Uuid::from_u128(1)), index: 0 };
 const SESSION_MS: u64 = 9_000;
+const SESSION_TICK_MS: u64 = 100;
 static DEFAULTS: Defaults = Defaults::new();
 
 pub(super) fn node_id(id: Id) -> NodeId {
@@ -131,6 +134,36 @@ impl Controller {
             _ => unreachable!("{step:?} is not a step of the controller"),
         };
         self.commit(records.unwrap_or_default())
+    }
+
+    /// Runs [`Step::ControllerStalls`], while the `live` brokers send heartbeats. It must fence all
+    /// others, and none of them.
+    pub(super) fn stall(
+        &mut self,
+        stalled_ms: u64,
+        running_ms: u64,
+        live: &[NodeId],
+    ) -> Result<()> {
+        let mut real = clock::now();
+        let mut clock = SessionClock::new(SESSION_TICK_MS, real);
+        for ran_ms in (0..=SESSION_MS).step_by(SESSION_TICK_MS.try_into()?) {
+            let now = clock.read(real);
+            for id in live {
+                self.sessions.contact(*id, now);
+            }
+            real = real + SESSION_TICK_MS + if ran_ms % running_ms == 0 { stalled_ms } else { 0 };
+            // After a stall, the check precedes the heartbeats that have queued up.
+            let now = clock.read(real);
+            while let Some(id) = self.sessions.stale(self.image(), now) {
+                ensure!(!live.contains(&id), "the controller fences the live broker {id}");
+                self.commit(fencing::fence(self.state(), id));
+            }
+        }
+        SIMULATED_MS.set(Some(real.0.try_into()?));
+        for broker in self.image().brokers().filter(|it| !live.contains(&it.id)) {
+            ensure!(broker.fenced, "the dead broker {} is not fenced after a session", broker.id);
+        }
+        Ok(())
     }
 
     /// Returns the broker's epoch, or `None` if the registration is rejected.

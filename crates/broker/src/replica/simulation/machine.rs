@@ -168,6 +168,25 @@ impl Machine {
         *disk = Some(Disk::new(&self.root));
     }
 
+    /// Returns one of the log's files or of the broker's checkpoints, or an empty path.
+    fn file(&self, number: u8) -> PathBuf {
+        let log = self.root.join("t-0");
+        let entries = [&log, &self.root].map(|dir| dir.read_dir().into_iter().flatten());
+        let paths = entries.into_iter().flatten().map(|entry| entry.unwrap().path());
+        // After a crash, nothing tells a lost segment from the gaps that compaction leaves.
+        let has_gaps = fs::read_to_string(log.join("gap-limit")).is_ok_and(|it| !it.is_empty());
+        let hides_loss = has_gaps && !self.root.join(".kafka_cleanshutdown").exists();
+        let is_tolerated = |path: &PathBuf| match path.extension().and_then(|it| it.to_str()) {
+            // The broker refuses to run with an unreadable node ID or topic ID.
+            Some("properties" | "metadata") => false,
+            Some("log") => !hides_loss,
+            _ => path.is_file(),
+        };
+        let mut files: Vec<_> = paths.filter(is_tolerated).collect();
+        files.sort();
+        files.get(usize::from(number) % files.len().max(1)).cloned().unwrap_or_default()
+    }
+
     /// Removes or damages files durably. Returns false if they do not exist.
     pub(super) fn remove(&self, loss: Loss) -> bool {
         let log = self.root.join("t-0");
@@ -183,6 +202,11 @@ impl Machine {
                 bytes.iter_mut().take(512).for_each(|byte| *byte = 0);
                 fs::write(last_segment(), bytes)
             }),
+            Loss::File(number) => fs::remove_file(self.file(number)),
+            Loss::HalfOfFile(number) => File::options()
+                .write(true)
+                .open(self.file(number))
+                .and_then(|file| file.set_len(file.metadata()?.len() / 2)),
         };
         if let Some(disk) = self.drive.disk.borrow_mut().as_mut().filter(|_| removed.is_ok()) {
             *disk = Disk::new(&self.root);

@@ -158,3 +158,26 @@ fn log_that_is_lost_before_the_broker_has_opened_it_makes_the_stop_unclean() {
     let damage = [Start(0), Remove(0, Loss::LastSegment)];
     assert_passes(&[MIN_ISR], &[&[write(0)], &settle(&[0, 1, 2]), &stop_all, &damage]);
 }
+
+#[test]
+fn broker_that_has_lost_any_file_leads_only_with_all_records() {
+    let losses = (0..24).flat_map(|file| [Loss::File(file), Loss::HalfOfFile(file)]);
+    for (loss, end) in losses.flat_map(|it| [(it, Stop(0)), (it, Step::Crash(0, Crash::Kill))]) {
+        assert_passes(
+            &[MIN_ISR, ("segment.bytes", "14")],
+            &[
+                &[write(0); 3],
+                &settle(&[0, 1, 2]),
+                &[Step::Flush(0), end, Fence(0), Remove(0, loss), Start(0)],
+                &settle(&[0, 1, 2]),
+                &[ElectPreferred],
+            ],
+        );
+    }
+}
+
+#[test]
+fn controller_that_stalls_repeatedly_fences_only_the_dead_leader() {
+    let stalls = Step::ControllerStalls { stalled_ms: 20_000, running_ms: 4_000 };
+    assert_passes(&[MIN_ISR], &[&[Step::Crash(0, Crash::Kill), stalls]]);
+}

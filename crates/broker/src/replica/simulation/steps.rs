@@ -44,6 +44,10 @@ pub(super) enum Loss {
     LastSegment,
     /// The first 512 bytes of the last segment become zeros.
     Sector,
+    /// One of the log's files or of the broker's checkpoints. The number selects it.
+    File(u8),
+    /// The second half of such a file.
+    HalfOfFile(u8),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -150,6 +154,11 @@ pub(super) enum Step {
     CancelReassignment,
     Configure(&'static str, &'static str),
     ControllerFailover,
+    /// Stalls the controller after each `running_ms`, until it has run for one session in all.
+    ControllerStalls {
+        stalled_ms: u64,
+        running_ms: u64,
+    },
 }
 
 impl Step {

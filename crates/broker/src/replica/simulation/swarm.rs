@@ -91,10 +91,18 @@ const DISRUPTIVE: &[Kind] = &[
             it.choose(&[Loss::Disk, Loss::PartitionDirectory, Loss::LastSegment, Loss::Sector]),
         )
     },
+    |it, id| {
+        let file = it.rng.random();
+        Step::Remove(id, it.choose(&[Loss::File(file), Loss::HalfOfFile(file)]))
+    },
     |_, id| Step::Lag(id),
     |_, id| Step::Fence(id),
     |it, id| {
         if it.rng.random_ratio(1, 8) { Step::Unregister(id) } else { Step::ControllerFailover }
+    },
+    |it, _| Step::ControllerStalls {
+        stalled_ms: it.choose(&[500, 4_000, 20_000]),
+        running_ms: it.choose(&[500, 4_000]),
     },
     |it, _| Step::Reassign(it.brokers(), it.choose(&[1, 2, 2, 3, 3, 3, 3, 3, 3, 4])),
     |_, _| Step::CancelReassignment,

@@ -121,7 +121,11 @@ fn append(leader: &Replica, count: i32) -> Result<Offset, ResponseError> {
     leader.partition.append(&records, true, None).map(|done| done.base_offset).map_err(|r| r.error)
 }
 
-fn read_as(requester: Requester, from: i64, last_fetched_epoch: Option<i32>) -> ReadRequest {
+pub(super) fn read_as(
+    requester: Requester,
+    from: i64,
+    last_fetched_epoch: Option<i32>,
+) -> ReadRequest {
     ReadRequest {
         requester,
         from: Offset(from),
