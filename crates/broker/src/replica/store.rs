@@ -613,7 +613,8 @@ impl Store {
         let before = self.log.size();
         // Without the checkpoint, a crash among the deletions looks like damage. That costs only a new
         // copy of the log, so a full disk must not prevent them.
-        let checkpointed = self.checkpoint_log_start(start);
+        // After a crash, segments can remain below the log start offset, which must not decrease.
+        let checkpointed = self.checkpoint_log_start(start.max(self.log.start()));
         self.log.advance_start(start)?;
         checkpointed?;
         Ok(before - self.log.size())

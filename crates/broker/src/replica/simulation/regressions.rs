@@ -181,3 +181,20 @@ fn controller_that_stalls_repeatedly_fences_only_the_dead_leader() {
     let stalls = Step::ControllerStalls { stalled_ms: 20_000, running_ms: 4_000 };
     assert_passes(&[MIN_ISR], &[&[Step::Crash(0, Crash::Kill), stalls]]);
 }
+
+#[test]
+fn retention_after_an_interrupted_deletion_keeps_the_log_start_offset() {
+    for fsyncs in 0..4 {
+        assert_passes(
+            &[MIN_ISR, ("segment.bytes", "200"), ("retention.ms", "1000")],
+            &[
+                &[write(0); 3],
+                &settle(&[0, 1, 2]),
+                &[write(0), Step::CheckpointHighWatermark(0), Step::Elapse(100_000)],
+                &[CrashAtFsync(0, fsyncs, Crash::Kill), DeleteRecords { to: 0, back: 0 }, Start(0)],
+                &[Register { broker: 0, is_response_lost: false }, Step::Retain(0)],
+                &[Step::Crash(0, Crash::Kill)],
+            ],
+        );
+    }
+}
