@@ -11,6 +11,7 @@ use history::{History, Outcome};
 
 use super::checker::{Checker, Scope, per_partition};
 use crate::checks::findings::Findings;
+use crate::model::compaction::assumed_tombstone_retention_ms;
 use crate::model::order::PartitionOrder;
 use crate::model::survival::client_logs::{Acknowledged, Fate, fates, is_timed};
 use crate::verdict::anomaly::AnomalyKind;
@@ -122,20 +123,28 @@ fn example(order: &PartitionOrder<'_>, record: &Acknowledged<'_>) -> Example {
             _ => format!(", but a consumer read the later record {other}"),
         }
     });
-    let may_be_compacted = order.history.source.origin(send.completed).has(Origin::COMPACTABLE)
-        && order.history.source.topic_config(topic_of(order.name()), "cleanup.policy").is_none()
+    let (history, topic) = (order.history, topic_of(order.name()));
+    let may_be_compacted = history.source.origin(send.completed).has(Origin::COMPACTABLE)
         && witness.is_none_or(|by| Some(by.offset) > record.offset);
-    let hint = " Compaction would remove this record; state the topic's policy with --assume \
-                cleanup.policy=compact or cleanup.policy=delete.";
+    let hint = match assumed_tombstone_retention_ms(history, topic) {
+        _ if !may_be_compacted => String::new(),
+        Some(ms) => format!(
+            " It is a tombstone that is younger than delete.retention.ms={ms}; if the topic has \
+             another value, state it with --assume."
+        ),
+        None if history.source.topic_config(topic, "cleanup.policy").is_some() => String::new(),
+        None => " Compaction would remove this record; state the topic's policy with --assume \
+                 cleanup.policy=compact or cleanup.policy=delete."
+            .to_owned(),
+    };
     let text = format!(
-        "{}: {}{} was acknowledged (index {}) and {}{}.{}",
+        "{}: {}{} was acknowledged (index {}) and {}{}.{hint}",
         order.name(),
         record.sent.value,
         record.offset.map_or_default(|offset| format!(" at offset {offset}")),
         send.completed,
         read.map_or("never read".to_owned(), |index| format!("read (index {index})")),
         proof.unwrap_or_default(),
-        if may_be_compacted { hint } else { "" },
     );
     Example::new(order.name(), text)
         .offsets(record.offset.into_iter().chain(witness.map(|by| by.offset)))

@@ -36,6 +36,10 @@ impl Period {
         Self { config, requested: None, until_ns: None }
     }
 
+    pub(crate) const fn is_whole_run(&self) -> bool {
+        self.requested.is_none() && self.until_ns.is_none()
+    }
+
     /// Returns the part of this period that overlaps `other`.
     pub(crate) fn within(&self, other: &Self) -> Option<Self> {
         let requested = self.requested.max(other.requested);
@@ -126,7 +130,7 @@ impl<'a> CleanupConfigs<'a> {
 
     fn end_ns(&self, name: &str, config: CleanupConfig, request: Option<&Request>) -> Option<u64> {
         let Topic { requests, reports, .. } = self.topics.get(name)?;
-        let is_other = |other: &CleanupConfig| other.name() == config.name() && *other != config;
+        let is_other = |other: &CleanupConfig| config.is_replaced_by(*other);
         let set_ns = request.map_or(0, |it| it.acknowledged_ns.unwrap_or(it.at.time_ns));
         let later = requests.iter().filter(|it| it.at.time_ns > set_ns && is_other(&it.config));
         let replaced_ns = later.filter_map(|it| it.acknowledged_ns).min()?;

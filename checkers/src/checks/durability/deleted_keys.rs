@@ -5,18 +5,21 @@
 //! unless it took so long that the cleaner can have removed both in between. That excuse holds once:
 //! a pass that starts after such a one has ended cannot get the value again.
 //!
-//! Only a key's last record counts, because a later one lets the cleaner remove the tombstone at once.
+//! `model/compaction/table.rs` finds the passes that skip a tombstone.
 
 use std::collections::BTreeMap;
 
-use history::{Operation, Outcome, topic_of};
+use history::{Operation, topic_of};
 
 use crate::checks::checker::{Checker, per_partition};
 use crate::checks::findings::Findings;
+use crate::model::compaction::sends::{KeyedRecord, key_table};
+use crate::model::compaction::table::{self, Seen};
 use crate::model::compaction::{assumed_tombstone_retention_ms, tombstone_retention_ms};
 use crate::model::order::passes::{Pass, Start};
-use crate::model::order::{PartitionOrder, Record, ValueId};
+use crate::model::order::{PartitionOrder, ValueId};
 use crate::model::permissions::{Missing, due_ns};
+use crate::model::removal::Write;
 use crate::model::survival::client_logs::is_timed;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
@@ -24,16 +27,14 @@ use crate::verdict::{Example, Validity};
 pub(crate) const CHECKER: Checker =
     per_partition("deleted-keys", &[AnomalyKind::WrongCompaction], check);
 
-/// A committed tombstone that no record of its key can follow.
-struct Deletion<'a> {
-    key: &'a str,
-    tombstone: Record,
-    send: &'a Operation,
-}
-
 /// A pass that returned a deleted value and skipped its tombstone.
 struct Revival<'a> {
-    value: Record,
+    key: &'a str,
+    value: ValueId,
+    /// The offsets of the value and of the tombstone.
+    offsets: [i64; 2],
+    /// The send of the tombstone.
+    send: &'a Operation,
     /// The polls that returned the value, and the first record after the tombstone.
     polls: [&'a Operation; 2],
     /// A time before which the pass had not fetched the value.
@@ -48,129 +49,115 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     else {
         return;
     };
-    let (deletions, deleted) = deletions(order);
-    if deletions.is_empty() {
-        return;
-    }
-    let mut revivals: BTreeMap<usize, Vec<Revival<'_>>> = BTreeMap::new();
-    for pass in order.passes() {
-        for (deletion, revival) in revivals_in(order, pass, &deletions, &deleted) {
-            revivals.entry(deletion).or_default().push(revival);
-        }
-    }
-    for (deletion, revivals) in revivals {
+    let expires_ns = |ns| order.removal.skew.earliest(ns, due_ns(ns, retention_ms));
+    for revivals in revivals(order, expires_ns).into_values() {
         let first_ns = revivals.iter().map(|it| it.polls[1].completed_ns).min();
         let is_wrong = |it: &&Revival<'_>| {
-            let due_ns = due_ns(it.earliest_ns, retention_ms);
-            it.polls[1].completed_ns < order.removal.skew.earliest(it.earliest_ns, due_ns)
-                || first_ns < Some(it.earliest_ns)
+            it.polls[1].completed_ns < expires_ns(it.earliest_ns) || first_ns < Some(it.earliest_ns)
         };
         if let Some(revival) = revivals.iter().find(is_wrong) {
-            report(order, &deletions[deletion], revival, retention_ms, findings);
+            report(order, revival, retention_ms, findings);
         }
     }
 }
 
-/// Returns the deletions in offset order, and for each deleted value the position of its deletion.
-fn deletions<'a>(order: &PartitionOrder<'a>) -> (Vec<Deletion<'a>>, BTreeMap<ValueId, usize>) {
-    let mut keys: BTreeMap<&str, Vec<(ValueId, bool)>> = BTreeMap::new();
-    for group in order.history.keyed_records.iter().filter(|it| it.partition == order.name()) {
-        let values = group.values.iter().filter_map(|value| order.value_id(*value));
-        keys.entry(&group.key).or_default().extend(values.map(|it| (it, group.tombstones)));
+/// Returns the revivals in all passes, by the offset of their tombstone.
+fn revivals<'a>(
+    order: &PartitionOrder<'a>,
+    expires_ns: impl Fn(u64) -> u64,
+) -> BTreeMap<i64, Vec<Revival<'a>>> {
+    let mut found: BTreeMap<i64, Vec<Revival<'a>>> = BTreeMap::new();
+    let table = key_table(order.history, (order.name(), order.log), u64::MAX, expires_ns);
+    if !table.has_deletions() {
+        return found;
     }
-    let mut found: Vec<_> = keys
-        .iter()
-        .filter_map(|(key, records)| Some((deletion(order, key, records)?, records)))
+    let keys: BTreeMap<i64, (&str, bool)> = table
+        .versions()
+        .map(|(key, it)| (it.source.value, (key, it.source.is_tombstone)))
         .collect();
-    found.sort_by_key(|(it, _)| it.tombstone.rank);
-    let deleted = found.iter().enumerate().flat_map(|(position, (_, records))| {
-        records.iter().filter(|(_, is_tombstone)| !is_tombstone).map(move |it| (it.0, position))
-    });
-    let deleted = deleted.collect();
-    (found.into_iter().map(|it| it.0).collect(), deleted)
+    let read = |pass: &Pass| -> Vec<_> {
+        let batches = pass.batches.iter().map(|position| &order.log.batches[*position as usize]);
+        let records = batches.flat_map(|it| order.log.ids(it).map(move |id| (id, it)));
+        let seen = records.map(|(id, batch)| {
+            let (record, poll) = (order.record(id), order.batch_op(batch));
+            let key = keys.get(&order.value(record.value)).copied();
+            let seen = Seen::new(order.offset(record.rank), key, (record.value, poll));
+            Seen { time_ns: poll.completed_ns, ..seen }
+        });
+        seen.collect()
+    };
+    let mut reads_ns: BTreeMap<i64, Vec<u64>> = BTreeMap::new();
+    if is_from_client_logs(order) {
+        let all = order.passes().iter().flat_map(read);
+        for seen in all.filter(|it| matches!(it.record, Some((_, true)))) {
+            reads_ns.entry(seen.offset).or_default().push(seen.time_ns);
+        }
+    }
+    for pass in order.passes() {
+        let revivals = table.revivals(read(pass)).into_iter();
+        let revivals = revivals.filter_map(|it| Revival::new(order, pass, &it));
+        for revival in revivals.filter(|it| !it.has_other_cause(order, &reads_ns)) {
+            found.entry(revival.offsets[1]).or_default().push(revival);
+        }
+    }
+    found
 }
 
-fn deletion<'a>(
-    order: &PartitionOrder<'a>,
-    key: &'a str,
-    records: &[(ValueId, bool)],
-) -> Option<Deletion<'a>> {
-    let has_failed = |value| order.writer_op(value).is_some_and(|it| it.outcome == Outcome::Fail);
-    // A record at an unknown offset may be the last.
-    let rank = |value| order.span(value).map_or(u32::MAX, |(_, highest)| highest);
-    let written = records.iter().filter(|(value, _)| !has_failed(*value));
-    let &(value, is_tombstone) = written.max_by_key(|(value, _)| rank(*value))?;
-    let (tombstone, send) = (Record { rank: order.span(value)?.1, value }, order.writer_op(value)?);
-    let is_exempt = order.history.exempt.iter().any(|range| {
-        range.key == order.name() && (range.first..=range.last).contains(&order.value(value))
-    });
-    let is_committed = if is_from_client_logs(order) {
-        // Another member of the reader's group may have consumed it.
-        send.outcome == Outcome::Ok && !order.is_read(value)
-    } else {
-        order.is_read(value)
-            || (send.outcome == Outcome::Ok && order.history.has_acks_all && !is_exempt)
-    };
-    (is_tombstone && is_committed && !order.has_conflict_at(order.offset(tombstone.rank)))
-        .then_some(Deletion { key, tombstone, send })
+impl<'a> Revival<'a> {
+    fn new(
+        order: &PartitionOrder<'a>,
+        pass: &Pass,
+        found: &table::Revival<&'a str, KeyedRecord<'a>, (ValueId, &'a Operation)>,
+    ) -> Option<Self> {
+        let (value, poll) = found.value.source;
+        let sent_ns = order.writer_op(value).map_or(0, |it| it.invoked_ns);
+        // A client fetches ahead of its polls. Client logs show only when it processed the record.
+        let earliest_ns = match pass.start {
+            _ if is_from_client_logs(order) => poll.completed_ns,
+            Start::Beginning(seek) => order.history.op(seek).invoked_ns.max(sent_ns),
+            Start::Unspecified | Start::Unknown => sent_ns,
+        };
+        Some(Self {
+            key: found.key,
+            value,
+            offsets: [found.value.offset, found.tombstone.offset],
+            send: found.tombstone.source.send?,
+            polls: [poll, found.passed.source.1],
+            earliest_ns,
+        })
+    }
+
+    /// Returns true if the tombstone was replaced, may have been deleted with a prefix of the log,
+    /// or went to another member of the reader's group. `reads_ns` has the times at which client
+    /// logs show a read of each tombstone.
+    fn has_other_cause(
+        &self,
+        order: &PartitionOrder<'_>,
+        reads_ns: &BTreeMap<i64, Vec<u64>>,
+    ) -> bool {
+        let (offset, [from_ns, to_ns]) = (self.offsets[1], self.polls.map(|it| it.completed_ns));
+        let logs = order.history.source.info.client_logs.as_ref();
+        let skew_ns = logs.map_or(0, |it| it.max_skew_ns);
+        let between = from_ns.saturating_sub(skew_ns)..=to_ns.saturating_add(skew_ns);
+        let write =
+            Write { offset: Some(offset), sent_ns: self.send.invoked_ns, ..Write::default() };
+        order.has_conflict_at(offset)
+            || order.removal.covering(write, to_ns).is_some()
+            || reads_ns.get(&offset).is_some_and(|all| all.iter().any(|it| between.contains(it)))
+    }
 }
 
 const fn is_from_client_logs(order: &PartitionOrder<'_>) -> bool {
     order.history.source.info.client_logs.is_some()
 }
 
-/// Returns the revivals in `pass`, each with the position of its deletion.
-fn revivals_in<'a>(
-    order: &PartitionOrder<'a>,
-    pass: &Pass,
-    deletions: &[Deletion<'_>],
-    deleted: &BTreeMap<ValueId, usize>,
-) -> Vec<(usize, Revival<'a>)> {
-    let mut awaiting: BTreeMap<usize, (Record, &Operation)> = BTreeMap::new();
-    let mut found = Vec::new();
-    for batch in pass.batches.iter().map(|position| &order.log.batches[*position as usize]) {
-        let poll = order.batch_op(batch);
-        for record in order.log.ids(batch).map(|id| order.record(id)) {
-            while let Some(next) = awaiting.first_entry()
-                && deletions[*next.key()].tombstone.rank <= record.rank
-            {
-                let (deletion, (value, first)) = next.remove_entry();
-                if deletions[deletion].tombstone.rank < record.rank {
-                    let earliest_ns = earliest_fetch_ns(order, pass, value, first);
-                    found.push((deletion, Revival { value, polls: [first, poll], earliest_ns }));
-                }
-            }
-            if let Some(deletion) = deleted.get(&record.value) {
-                awaiting.insert(*deletion, (record, poll));
-            }
-        }
-    }
-    found
-}
-
-/// A client fetches ahead of its polls. Client logs show only when it processed the record.
-fn earliest_fetch_ns(
-    order: &PartitionOrder<'_>,
-    pass: &Pass,
-    record: Record,
-    poll: &Operation,
-) -> u64 {
-    let sent_ns = order.writer_op(record.value).map_or(0, |it| it.invoked_ns);
-    match pass.start {
-        _ if is_from_client_logs(order) => poll.completed_ns,
-        Start::Beginning(seek) => order.history.op(seek).invoked_ns.max(sent_ns),
-        Start::Unspecified | Start::Unknown => sent_ns,
-    }
-}
-
 fn report(
     order: &PartitionOrder<'_>,
-    &Deletion { key, tombstone, send }: &Deletion<'_>,
-    &Revival { value, polls, .. }: &Revival<'_>,
+    &Revival { key, value, offsets, send, polls, .. }: &Revival<'_>,
     retention_ms: u64,
     findings: &mut Findings,
 ) {
-    let (name, offsets) = (order.name(), [value, tombstone].map(|it| order.offset(it.rank)));
+    let name = order.name();
     let example = |caveat: &str| {
         let text = format!(
             "{name}: key {key} was deleted at offset {} (index {}), but a consumer read its value {} \
@@ -178,11 +165,11 @@ fn report(
              delete.retention.ms={retention_ms}.{caveat}",
             offsets[1],
             send.completed,
-            order.value(value.value),
+            order.value(value),
             offsets[0],
             polls[0].completed,
         );
-        let example = Example::new(name, text).offsets(offsets).values([order.value(value.value)]);
+        let example = Example::new(name, text).offsets(offsets).values([order.value(value)]);
         example.lines([send.completed, polls[0].completed, polls[1].completed])
     };
     if is_from_client_logs(order) && !polls.iter().all(|it| is_timed(order, it.completed)) {

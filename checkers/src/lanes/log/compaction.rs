@@ -1,7 +1,8 @@
 //! Decides which records the cleaner may have removed from a lane's partition.
 //!
 //! It may remove a record that has no key, was aborted, is an expired tombstone, or has a later
-//! committed record of its key. A key's last tombstone goes only together with its older values.
+//! committed record of its key. A key's last tombstone goes only after its older values
+//! (`model/compaction/table.rs`).
 //!
 //! An indeterminate attempt may have appended such a later record at an unknown offset. The log keeps
 //! the range in which that copy can be. A later acknowledged batch bounds it from above, unless the
@@ -9,15 +10,14 @@
 //! high watermark, so a read of a leader up to there would return the copy. Until then, the copy
 //! excuses only other reads. An indeterminate tombstone that may have expired excuses all of them.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use history::lane::{LogRead, ReadRecord};
+use history::lane::LogRead;
 
 use super::{Excuse, Log, Sent, Topic};
 use crate::lanes::broken::{Now, Subject};
 use crate::lanes::exemptions::{Cause, Exemption, UNCHECKED_KEYS};
 use crate::lanes::rule::Rule;
 use crate::lanes::transactions::{Transactions, TxnState};
+use crate::model::compaction::table::{KeyTable, Seen, Version};
 use crate::model::permissions::Act;
 
 fn is_whole(read: &LogRead) -> bool {
@@ -33,12 +33,22 @@ impl Sent {
                 .is_some_and(|ms| now.may_have_elapsed(self.earliest_ms(), ms))
     }
 
+    fn may_be_committed(&self, transactions: &Transactions) -> bool {
+        matches!(transactions.state(self.txn), TxnState::Committed | TxnState::CommitRequested)
+    }
+
     fn may_supersede(&self, other: &Self, transactions: &Transactions) -> bool {
-        self.record.key == other.record.key
-            && matches!(
-                transactions.state(self.txn),
-                TxnState::Committed | TxnState::CommitRequested
-            )
+        self.record.key == other.record.key && self.may_be_committed(transactions)
+    }
+
+    /// Returns `None` if it is unknown whether a copy of the record has committed.
+    fn is_committed(&self, transactions: &Transactions) -> Option<bool> {
+        match transactions.state(self.txn) {
+            // A second copy may belong to another transaction.
+            _ if self.txn.is_some() && self.may_repeat => None,
+            TxnState::CommitRequested => None,
+            state => Some(state == TxnState::Committed),
+        }
     }
 }
 
@@ -132,46 +142,56 @@ impl Log {
         })
     }
 
+    /// Returns the table for `read`. A version's source is the event that showed it as committed.
+    fn key_table(&self, read: &LogRead, transactions: &Transactions) -> KeyTable<u8, Option<u64>> {
+        let mut versions = Vec::new();
+        for (id, sent) in &self.sent {
+            let is_committed = sent.is_committed(transactions);
+            let Some(key) = sent.record.key.filter(|_| is_committed != Some(false)) else {
+                continue;
+            };
+            let deletes = is_committed.is_some() && sent.record.bytes.is_none();
+            for offset in &sent.offsets {
+                let index = self.committed.get(offset).filter(|it| it.id == *id).map(|it| it.index);
+                versions.push((key, Version::new(*offset, deletes && index.is_some(), index)));
+            }
+            let may_be_unplaced = !is_whole(read) && sent.offsets.len() < sent.max_copies();
+            if let Some(range) = self.unplaced.get(id).filter(|_| may_be_unplaced) {
+                versions.push((key, Version::new(range.end.saturating_sub(1), false, None)));
+            }
+        }
+        versions.into_iter().collect()
+    }
+
     /// Reports a key's last value in `read` if a later tombstone is gone. One read is not enough,
     /// because the cleaner may have removed both between two of its fetches.
-    pub(super) fn check_deleted_keys(
+    pub(super) fn check_revivals(
         &mut self,
         read: &LogRead,
         transactions: &Transactions,
         now: &mut Now,
     ) {
-        let key_of = |id| self.sent.get(&id).filter(|it| it.txn.is_none())?.record.key;
-        let last: BTreeMap<u8, &ReadRecord> =
-            read.records.iter().filter_map(|it| Some((key_of(it.id)?, it))).collect();
-        let mut undeleted = BTreeSet::new();
-        for (&offset, tombstone) in self.committed.range(read.from..read.next.max(read.from)) {
-            let is_tombstone = |id| self.sent.get(&id).is_some_and(|it| it.record.bytes.is_none());
-            let value = key_of(tombstone.id).and_then(|key| last.get(&key));
-            let Some(value) = value.filter(|it| it.offset < offset) else { continue };
-            // A follower that copies a compacted log never gets a tombstone that was superseded.
-            let is_superseded = |it| {
-                self.is_superseded(offset, it, transactions)
-                    || (!is_whole(read)
-                        && self.unplaced_successors(offset, it, transactions).next().is_some())
-            };
-            if !is_tombstone(tombstone.id)
-                || is_tombstone(value.id)
-                || self.sent.get(&tombstone.id).is_some_and(is_superseded)
-            {
+        let record = |id| {
+            let sent = self.sent.get(&id)?;
+            let is_tombstone = sent.record.bytes.is_none();
+            // In doubt, the read does not end with a value.
+            let counts = sent.is_committed(transactions).unwrap_or(is_tombstone);
+            counts.then_some((sent.record.key?, is_tombstone))
+        };
+        let seen = read.records.iter().map(|it| Seen::new(it.offset, record(it.id), it.id));
+        let seen = seen.chain([Seen::new(read.next, None, 0)]);
+        for revival in self.key_table(read, transactions).revivals(seen) {
+            let (Seen { offset, source: id, .. }, tombstone) = (revival.value, revival.tombstone);
+            if self.undeleted.insert((read.broker, id)) {
                 continue;
             }
-            undeleted.insert((read.broker, value.id));
-            if self.undeleted.contains(&(read.broker, value.id)) {
-                let text = format!(
-                    "on broker {}, partition {} keeps record {} at offset {}, but not the tombstone \
-                     of its key at offset {offset}",
-                    read.broker, read.partition, value.id, value.offset
-                );
-                let written = self.sent_index(value.id).unwrap_or(0);
-                let subject = Subject::record(value.id, value.offset).since(written);
-                now.report_on(subject, Rule::RevivedKey, Some(tombstone.index), text);
-            }
+            let text = format!(
+                "on broker {}, partition {} keeps record {id} at offset {offset}, but not the \
+                 tombstone of its key at offset {}",
+                read.broker, read.partition, tombstone.offset
+            );
+            let subject = Subject::record(id, offset).since(self.sent_index(id).unwrap_or(0));
+            now.report_on(subject, Rule::RevivedKey, tombstone.source, text);
         }
-        self.undeleted.extend(undeleted);
     }
 }

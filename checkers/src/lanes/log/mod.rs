@@ -405,7 +405,7 @@ impl Log {
         self.check_producers(read, topic, now);
         self.deletions.check(read, now);
         if configs.ever.tombstone_ms.is_some() {
-            self.check_deleted_keys(read, transactions, now);
+            self.check_revivals(read, transactions, now);
         }
         self.locate_copies(read, topic, now);
         if !read.lookups.is_empty() {

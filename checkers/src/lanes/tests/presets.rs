@@ -4,15 +4,15 @@ use serde_json::{Value as Json, json};
 
 use super::consumers::{beat, error};
 use super::{
-    Case, DONE, LOST, Rule, at, case, configure, end, history, in_txn, init, power_cycle, produce,
-    producer, read, rules, view, with, write,
+    Case, DONE, LOST, Rule, at, case, configure, end, history, in_txn, init, produce, producer,
+    read, rules, view, with, write,
 };
 use crate::CheckStatus;
 use crate::lanes::LaneSignature;
 use crate::verdict::Verdict;
 
 /// A compacted log with a value at offset 0, and the tombstone of its key at offset 1.
-fn deleted_key() -> Json {
+pub(super) fn deleted_key() -> Json {
     let tombstone = with(produce(2, at(1)), "/request/produce/records/0/bytes", ());
     let configs = [("cleanup.policy", "compact"), ("delete.retention.ms", "0")];
     json!([configs.map(|(name, value)| configure(name, value, DONE)), produce(1, at(0)), tombstone])
@@ -96,6 +96,20 @@ fn tombstone_may_be_gone_if_a_committed_transaction_has_superseded_it() {
 }
 
 #[test]
+fn tombstone_of_a_transaction_must_outlive_its_value_only_if_it_committed() {
+    let is_revived = |commit, outcome| {
+        let configs = [("cleanup.policy", "compact"), ("delete.retention.ms", "0")];
+        let configs = configs.map(|(name, value)| configure(name, value, DONE));
+        let tombstone = with(in_txn(2), "/request/produce/records/0/bytes", ());
+        let (value, read) = (produce(1, at(0)), read(&[1, 0]));
+        let events = json!([configs, value, init(0), tombstone, end(commit, outcome), read, read]);
+        rules(&events).contains(&Rule::RevivedKey)
+    };
+    assert!(is_revived(true, DONE));
+    assert!(!is_revived(false, DONE) && !is_revived(true, LOST));
+}
+
+#[test]
 fn retry_of_a_tombstone_or_its_value_can_supersede_it_only_beyond_the_read() {
     let tombstone = with(produce(2, LOST), "/request/produce/records/0/bytes", ());
     for retry in [tombstone, produce(1, LOST)] {
@@ -105,13 +119,6 @@ fn retry_of_a_tombstone_or_its_value_can_supersede_it_only_beyond_the_read() {
         };
         assert_eq!([2, 3].map(up_to), [true, false], "{retry}");
     }
-}
-
-#[test]
-fn replica_that_was_down_may_miss_a_tombstone() {
-    let reads = [read(&[1, 0]), read(&[1, 0])];
-    assert_eq!(rules(&json!([deleted_key(), power_cycle("n1"), reads])), []);
-    assert_eq!(rules(&json!([deleted_key(), power_cycle("n2"), reads])), [Rule::RevivedKey]);
 }
 
 fn verdict(events: &Json) -> Verdict {

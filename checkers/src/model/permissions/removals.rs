@@ -3,7 +3,7 @@
 //! - `remove-prefix`: `retention.ms`, `retention.bytes` and `DeleteRecords` cover the records of
 //!   that age, distance from the log end or offset, and only below the highest log start offset
 //!   that a replica reported. For `retention.bytes`, the largest possible record size is assumed.
-//!   Retention does not apply to a topic that is only compacted.
+//!   Retention applies only while `cleanup.policy` includes `delete`.
 //! - `compact`: `cleanup.policy=compact` covers superseded records, and tombstones after
 //!   `delete.retention.ms`.
 //! - `delete-topic` covers that incarnation of the topic, and `expire-offsets` the commits older
@@ -48,20 +48,24 @@ fn retention(
     configs: &CleanupConfigs<'_>,
     all: &BTreeSet<&str>,
 ) -> Vec<Permission> {
-    let topics: Vec<_> = all.iter().filter(|topic| !is_only_compacted(history, topic)).collect();
-    let scope = |topic: &str| Scope::Topic(topic.to_owned());
-    let mut periods = Vec::new();
+    let topics: Vec<_> = all.iter().map(|it| (*it, deleting(history, configs, it))).collect();
+    let always_deletes =
+        topics.iter().all(|(_, deleting)| deleting.iter().any(Period::is_whole_run));
+    let (mut periods, mut by_topic) = (Vec::new(), Vec::new());
     for config in run.retention.limits() {
-        let by_topic = topics.iter().map(|topic| (scope(topic), configs.initial(topic, config)));
-        if topics.len() < all.len() || by_topic.clone().any(|(_, period)| period.until_ns.is_some())
-        {
-            periods.extend(by_topic);
-        } else {
+        let initial = topics.iter().map(|it| (it, configs.initial(it.0, config)));
+        if always_deletes && initial.clone().all(|(_, period)| period.is_whole_run()) {
             periods.push((Scope::All, Period::whole_run(config)));
+        } else {
+            by_topic.extend(initial);
         }
     }
-    for topic in topics {
-        periods.extend(configs.periods(topic).into_iter().map(|period| (scope(topic), period)));
+    for topic in &topics {
+        by_topic.extend(configs.periods(topic.0).into_iter().map(|period| (topic, period)));
+    }
+    for ((topic, deleting), period) in by_topic {
+        let overlaps = deleting.iter().filter_map(|it| period.within(it));
+        periods.extend(overlaps.map(|it| (Scope::Topic((*topic).to_owned()), it)));
     }
     let permissions = periods.into_iter().filter_map(|(scope, period)| {
         let (limit, size) = match period.config {
@@ -75,6 +79,21 @@ fn retention(
         Some(during(period, Act::RemovePrefix, &cause, scope, size))
     });
     permissions.collect()
+}
+
+/// Returns the periods in which the `cleanup.policy` of `topic` may have included `delete`.
+fn deleting(history: &History, configs: &CleanupConfigs<'_>, topic: &str) -> Vec<Period> {
+    use CleanupConfig::Delete;
+    if is_only_compacted(history, topic) {
+        return Vec::new();
+    }
+    let mut periods = configs.periods(topic);
+    let is_stated = periods.iter().any(|it| matches!(it.config, Delete(_)));
+    periods.retain(|it| it.config == Delete(true));
+    if !is_stated || periods.iter().any(Period::is_whole_run) {
+        return vec![Period::whole_run(Delete(true))];
+    }
+    periods
 }
 
 /// Returns one permission for each `delete.retention.ms` that applied while `topic` was compacted.

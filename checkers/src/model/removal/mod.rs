@@ -17,7 +17,7 @@ use std::sync::Arc;
 use history::{At, History, KeyLog, Operation, Sent};
 
 use self::deletions::Deletions;
-use crate::model::compaction::compactable;
+use crate::model::compaction::sends::key_table;
 use crate::model::permissions::{Act, Permission, Permissions, Size, Skew, Subject, due_ns};
 
 /// The time within which probes show a replica's new log start offset.
@@ -79,8 +79,9 @@ pub(crate) struct Removal {
     max_log_ends: BTreeMap<u64, i64>,
     /// The earliest permission to compact.
     pub(crate) compaction: Option<Arc<Permission>>,
-    /// [`Write::compaction`] by the invocation index of the send.
-    compactable: BTreeMap<u32, (u64, Arc<Permission>)>,
+    /// [`Write::compaction`] by the invocation index of the send and the record's offset. An entry
+    /// without an offset applies to every record of that send.
+    compactable: BTreeMap<(u32, Option<i64>), (u64, Arc<Permission>)>,
     pub(crate) topic_deletion: Option<Arc<Permission>>,
     /// Each log start offset that is higher than all earlier ones of leaders, in order. That of a
     /// follower is also higher than its own earlier ones.
@@ -140,7 +141,8 @@ impl Removal {
     }
 
     pub(super) fn write(&self, offset: Option<i64>, send: Option<&Operation>) -> Write<'_> {
-        let compactable = send.and_then(|send| self.compactable.get(&send.invoked));
+        let entry = |offset| self.compactable.get(&(send?.invoked, offset));
+        let compactable = [offset, None].into_iter().filter_map(entry).min_by_key(|it| it.0);
         Write {
             offset,
             sent_ns: send.map_or(0, |send| send.invoked_ns),
@@ -175,7 +177,7 @@ impl Removal {
 
     /// Permits compaction to remove the records of `send` at any time.
     pub(crate) fn permit_compaction(&mut self, send: &Operation) {
-        self.compactable.extend(self.compaction.clone().map(|it| (send.invoked, (0, it))));
+        self.compactable.extend(self.compaction.clone().map(|it| ((send.invoked, None), (0, it))));
     }
 }
 
@@ -215,11 +217,17 @@ impl<'a> Removals<'a> {
             let Size::Superseded { tombstone_ms } = permission.size else { continue };
             let expires_ns =
                 |sent_ns| removal.skew.earliest(sent_ns, due_ns(sent_ns, tombstone_ms));
-            let sends = compactable(self.history, partition, log, permission.until_ns, expires_ns);
-            for (send, from_ns) in sends {
-                let from_ns = from_ns.max(permission.from_ns);
-                if removal.compactable.get(&send).is_none_or(|(known_ns, _)| from_ns < *known_ns) {
-                    removal.compactable.insert(send, (from_ns, Arc::clone(permission)));
+            let table = key_table(self.history, (partition, log), permission.until_ns, expires_ns);
+            for (_, version) in table.versions() {
+                let (record, mut from_ns) = (version.source, version.superseded_ns);
+                let Some(send) = record.send else { continue };
+                if record.is_tombstone {
+                    from_ns = from_ns.min(expires_ns(send.invoked_ns));
+                }
+                let (copy, from_ns) =
+                    ((send.invoked, record.offset), from_ns.max(permission.from_ns));
+                if from_ns < removal.compactable.get(&copy).map_or(u64::MAX, |(ns, _)| *ns) {
+                    removal.compactable.insert(copy, (from_ns, Arc::clone(permission)));
                 }
             }
         }

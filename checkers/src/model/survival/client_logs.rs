@@ -4,14 +4,21 @@
 //! assumed to contain every read between the lowest and highest offset that was read, and they prove
 //! nothing outside that range. Reads without a timestamp, such as a topic dump, count as the latest,
 //! so an earlier read does not prove that a record survived if a dump lacks it.
+//!
+//! On a compacted topic, the last tombstone of a key counts as any other record for the reads within
+//! `delete.retention.ms` of its send.
 
-use std::collections::BinaryHeap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use history::source::{ClientLogs, Origin};
 use history::topic_of;
 use history::{Outcome, Sent};
 
+use crate::model::compaction::assumed_tombstone_retention_ms;
+use crate::model::compaction::sends::key_table;
 use crate::model::order::{PartitionOrder, ValueId};
+use crate::model::permissions::due_ns;
 
 /// One record returned to one consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -68,12 +75,56 @@ pub(crate) fn is_timed(order: &PartitionOrder<'_>, index: u32) -> bool {
     origin.line > 0 && !origin.has(Origin::UNTIMED)
 }
 
+/// The last tombstone of a key.
+struct Tombstone {
+    /// The time until which it must be in the log.
+    expires_ns: u64,
+    /// The earliest time by which one consumer had read records on both sides of it.
+    passed_ns: u64,
+}
+
+/// Returns the last tombstone of each key by its value, if its time is known. `gaps` are as in
+/// [`Evidence::gaps`].
+fn tombstones(
+    order: &PartitionOrder<'_>,
+    logs: &ClientLogs,
+    gaps: &[[Read; 2]],
+) -> BTreeMap<i64, Tombstone> {
+    let (history, name) = (order.history, order.name());
+    let Some(retention_ms) = assumed_tombstone_retention_ms(history, topic_of(name)) else {
+        return BTreeMap::new();
+    };
+    let expires_ns = |sent_ns| due_ns(sent_ns, retention_ms).saturating_sub(logs.max_skew_ns);
+    let table = key_table(history, (name, order.log), u64::MAX, expires_ns);
+    let mut last: Vec<_> =
+        table.versions().map(|(_, it)| it).filter(|it| it.is_deletion && it.is_latest()).collect();
+    last.sort_by_key(|it| it.offset);
+    let (mut gaps, mut open) = (gaps.iter().rev().peekable(), BinaryHeap::new());
+    let found = last.iter().filter_map(|tombstone| {
+        while let Some([from, to]) = gaps.next_if(|[from, _]| from.offset < tombstone.offset) {
+            open.push(Reverse((from.time_ns.max(to.time_ns), to.offset)));
+        }
+        while open.peek().is_some_and(|Reverse((_, end))| *end <= tombstone.offset) {
+            open.pop();
+        }
+        let passed_ns = open.peek().map_or(u64::MAX, |Reverse((ns, _))| *ns);
+        let send = tombstone.source.send?;
+        let times = [(send.invoked, send.invoked_ns), (send.completed, send.completed_ns)];
+        let (_, sent_ns) = times.into_iter().find(|(index, _)| is_timed(order, *index))?;
+        Some((tombstone.source.value, Tombstone { expires_ns: expires_ns(sent_ns), passed_ns }))
+    });
+    found.collect()
+}
+
 /// The reads of a partition, queried in ascending offset order.
 struct Evidence<'a> {
     order: &'a PartitionOrder<'a>,
     logs: &'a ClientLogs,
     /// `None` if the topic's `cleanup.policy` is not stated.
     is_compacted: Option<bool>,
+    tombstones: BTreeMap<i64, Tombstone>,
+    /// The time of the last read.
+    last_read_ns: u64,
     /// Sorted by offset, then time.
     reads: Vec<Read>,
     /// Pairs of reads between which a consumer skipped offsets, in descending offset order.
@@ -120,6 +171,7 @@ impl<'a> Evidence<'a> {
             .filter(|[from, to]| from.process == to.process && to.offset - from.offset > 1)
             .collect();
         gaps.sort_unstable_by(|a, b| b.cmp(a));
+        let tombstones = tombstones(order, logs, &gaps);
         reads.sort_unstable();
         // Keep a gap only if the offset at one of its ends was read more than once. Otherwise
         // another member of the same group may have consumed the offsets in between.
@@ -131,6 +183,8 @@ impl<'a> Evidence<'a> {
             order,
             logs,
             is_compacted,
+            tombstones,
+            last_read_ns: reads.iter().map(|it| it.time_ns).max().unwrap_or(0),
             reads,
             gaps,
             open_gaps: BinaryHeap::new(),
@@ -162,11 +216,23 @@ impl<'a> Evidence<'a> {
             Fate::Lost(_) if self.is_compacted.is_none() && origin.has(Origin::COMPACTABLE) => {
                 Fate::Unread
             }
-            _ if self.is_compacted != Some(true) => fate,
+            _ if self.is_compacted != Some(true) || self.is_young_tombstone(record, fate) => fate,
             _ if origin.has(Origin::COMPACTABLE) => Fate::Compacted,
             Fate::Lost(_) if may_be_superseded => Fate::Unread,
             _ => fate,
         }
+    }
+
+    /// Returns true if the reads that decide `fate` precede the expiry of a key's last tombstone.
+    fn is_young_tombstone(&self, record: &Acknowledged<'_>, fate: Fate) -> bool {
+        self.tombstones.get(&record.sent.value).is_some_and(|tombstone| {
+            let missed_ns = match fate {
+                Fate::Lost(_) => tombstone.passed_ns,
+                Fate::Missed(by) => by.time_ns,
+                _ => u64::MAX,
+            };
+            missed_ns.min(self.last_read_ns) < tombstone.expires_ns
+        })
     }
 
     fn fate_at(&mut self, offset: i64, value: ValueId, acknowledged_ns: Option<u64>) -> Fate {

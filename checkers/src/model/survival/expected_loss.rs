@@ -63,9 +63,7 @@ impl<'a> ExpectedLosses<'a> {
             return None;
         }
         let is_acks_1 = history.run_config.as_ref().is_some_and(|config| config.acks == "1")
-            || history.exempt.iter().any(|range| {
-                range.key == name && (range.first..=range.last).contains(&record.value)
-            });
+            || history.is_exempt(name, record.value);
         // Transactions always use acks=all.
         if is_acks_1 && Some(send.function) != recorded_txn(history) && !self.was_committed(record)
         {

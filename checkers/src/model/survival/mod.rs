@@ -16,7 +16,7 @@
 //! |---|---|
 //! | `queue.rs` | the evidence in polls and in the leaders' log bounds |
 //! | `../horizon.rs` | the point from which a poll counts as reading a record back |
-//! | `../removal/`, `../compaction.rs` | the records that each permission covers |
+//! | `../removal/`, `../compaction/` | the records that each permission covers |
 //! | `expected_loss.rs` | the losses that a config explains, but does not permit |
 //! | `lost_records.rs` | the list of all losses, for diagnoses and reports |
 //! | `client_logs.rs` | a weaker rule for imports, which have no permissions or final reads |

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 mod cleanup_configs;
+mod compaction;
 mod permissions;
 mod visibility;
 

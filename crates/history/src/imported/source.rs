@@ -113,6 +113,8 @@ impl Origin {
     pub const COMPACTABLE: u8 = 8;
     /// A dump of the acknowledged record's partition lacks its offset.
     pub const NOT_IN_DUMP: u8 = 16;
+    /// A later record has the same key, although it may be outside the imported window.
+    pub const SUPERSEDED: u8 = 32;
 
     pub const fn has(self, flag: u8) -> bool {
         self.flags & flag != 0

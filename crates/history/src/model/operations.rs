@@ -455,6 +455,11 @@ impl History {
         self.fault_cache.all(&self.nemesis)
     }
 
+    /// Returns true if `value` was sent to `partition` without acks=all, unlike the workload's.
+    pub fn is_exempt(&self, partition: &str, value: i64) -> bool {
+        self.exempt.iter().any(|it| it.key == partition && (it.first..=it.last).contains(&value))
+    }
+
     /// Returns the application under test, if any.
     pub fn declared_application(&self) -> Option<&Declaration> {
         self.application.iter().find_map(|event| match &event.value {

@@ -351,6 +351,7 @@ impl Assembler<'_> {
         flag(Origin::READ_WITHOUT_OFFSET, attempt.is_read && state.position().is_none())
             | flag(Origin::KEYED, state.key != ABSENT)
             | flag(Origin::COMPACTABLE, is_superseded || state.is_tombstone)
+            | flag(Origin::SUPERSEDED, is_superseded)
             | flag(Origin::NOT_IN_DUMP, self.dumps.lack(state) && self.is_in_window(step))
     }
 

@@ -7,8 +7,9 @@
 //! Logs prove less than a recorded run:
 //!
 //! - A record that was read, but that a later consumer skipped or a dump lacks, is unverified.
-//! - A record that is missing from a compacted topic is removed if it is a tombstone or its key has
-//!   a later record that was not aborted, and unverified if its key is unknown.
+//! - A record that is missing from a compacted topic is removed if its key has a later record that
+//!   was not aborted, or if it is a tombstone that may have expired. It is unverified if its key is
+//!   unknown.
 //! - A broker's rejection is indeterminate unless `retries=0`, because an earlier attempt may have
 //!   been appended. A `failed` row without an error is definite, unless an unmapped column may hold
 //!   the error.

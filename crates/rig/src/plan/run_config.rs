@@ -104,7 +104,7 @@ fn tombstone_retention_ms(plan: &Plan, program: &Program, topic: &str) -> Option
 /// Returns the compaction configs with which the workload's topics are created.
 pub(crate) fn initial_compaction(plan: &Plan) -> Vec<CleanupConfig> {
     let configs = compaction_configs(plan).into_iter();
-    configs.filter_map(|(name, value)| CleanupConfig::parse(name, value)).collect()
+    configs.flat_map(|(name, value)| CleanupConfig::parse(name, value)).collect()
 }
 
 fn compaction_configs(plan: &Plan) -> [(&'static str, &str); 2] {

@@ -1,12 +1,14 @@
 //! Tests that retention and compaction stop excusing losses once their config has been replaced.
 
+use history::CleanupConfig;
+
 use super::*;
 
 const SHORT: (&str, &str) = ("retention.ms", "200");
 const UNLIMITED: (&str, &str) = ("retention.ms", "-1");
 
-fn config((name, value): (&str, &str)) -> Json {
-    json!(history::CleanupConfig::parse(name, value).unwrap())
+fn configs(values: &[(&str, &str)]) -> Vec<CleanupConfig> {
+    values.iter().flat_map(|(name, value)| CleanupConfig::parse(name, value)).collect()
 }
 
 impl Script {
@@ -20,8 +22,15 @@ impl Script {
     }
 
     fn request(self, value: (&str, &str)) -> Self {
-        let request = json!({"phase": "requested", "topic": "t", "config": config(value)});
-        self.observe("cleanup-config", request)
+        configs(&[value]).iter().fold(self, |script, config| {
+            let request = json!({"phase": "requested", "topic": "t", "config": config});
+            script.observe("cleanup-config", request)
+        })
+    }
+
+    fn initially(self, values: &[(&str, &str)]) -> Self {
+        let initial = json!({"phase": "initial", "topic": "t", "configs": configs(values)});
+        self.observe("cleanup-config", initial)
     }
 
     fn configure(self, value: (&str, &str)) -> Self {
@@ -29,7 +38,7 @@ impl Script {
     }
 
     fn report(self, values: &[(&str, &str)]) -> Self {
-        let configs: Vec<_> = values.iter().copied().map(config).collect();
+        let configs = configs(values);
         let report = json!({
             "phase": "reported", "topic": "t", "requested_ns": self.now_ns(), "configs": configs,
         });
@@ -115,14 +124,32 @@ fn retention_ends_when_every_replica_has_restarted() {
 
 #[test]
 fn compaction_and_tombstone_retention_end_like_retention() {
-    let configs = [("cleanup.policy", "compact"), ("delete.retention.ms", "0")].map(config);
+    let configs = [("cleanup.policy", "compact"), ("delete.retention.ms", "0")];
     let keyed = |tombstones, values: &[i64]| json!({"partition": "t-0", "key": "a", "tombstones": tombstones, "values": values});
     let compacted = native(json!({"compacted_topics": {"t": 0}}))
-        .observe("cleanup-config", json!({"phase": "initial", "topic": "t", "configs": configs}))
+        .initially(&configs)
         .observe("keyed-records", keyed(false, &[0, 1, 2]))
         .observe("keyed-records", keyed(true, &[3]));
     let lost = |it: Script| it.send(&[3, 4]).close().bounds(0..5, &[]).read(&[4]).states().1[2];
     assert_eq!(lost(compacted.clone().configure(("cleanup.policy", "delete"))), 0);
     assert_eq!(lost(compacted.clone().apply(("cleanup.policy", "delete"))), 2);
     assert_eq!(lost(compacted.apply(("delete.retention.ms", "600000"))), 1);
+}
+
+#[test]
+fn retention_applies_only_while_the_policy_includes_delete() {
+    let policy = |value| ("cleanup.policy", value);
+    let run = |initial| native(json!({"retention": {"ms": 200}})).initially(&[policy(initial)]);
+    assert_eq!(run("delete").apply(policy("compact")).lost_by_deletion(), 1);
+    assert_eq!(run("compact,delete").apply(policy("compact")).lost_by_deletion(), 1);
+    assert_eq!(run("compact").apply(policy("compact")).lost_by_deletion(), 4);
+    assert_eq!(run("compact").configure(SHORT).lost_by_deletion(), 4);
+    for script in [
+        run("delete").configure(policy("compact")),
+        run("delete").apply(policy("compact,delete")),
+        run("compact").configure(policy("delete")),
+        run("delete").apply(policy("compact")).configure(policy("delete")),
+    ] {
+        assert_eq!(script.lost_by_deletion(), 0);
+    }
 }

@@ -36,6 +36,8 @@ const READ: &str = "1 ack 0 0 a, 2 ack 0 1 b, 3 ack 0 2 c, 10 read 0 0 a - x, 15
 const REPLACED: &str =
     "1 ack 0 0 a, 2 ack 0 1 b k, 3 ack 0 2 c k - x, 5 ack 0 4 d, 8 read 0 0 a, 9 read 0 4 d";
 const DELETED: &str = "1 ack 0 0 a k, 2 ack 0 1 - k, 3 ack 0 2 c, 8 read 0 0 a";
+const EXPIRED: &str =
+    "1 ack 0 0 a, 2 ack 0 1 b k, 3 ack 0 2 - k, 4 ack 0 3 c, 90000 read 0 0 a, 90001 read 0 3 c";
 const LOST: &str = "invalid lost-write:1";
 
 #[rustfmt::skip]
@@ -66,10 +68,17 @@ const CASES: &[(&[&str], &str, &str)] = &[
     (&[HOLE, "2 ack 0 1 b k"], COMPACT, "valid"),
     (&[HOLE, "2 ack 0 1 b other"], COMPACT, LOST),
     (&[HOLE, "2 ack 0 1 b"], COMPACT, "unknown unseen:1"),
-    (&[HOLE, "2 ack 0 1 - other"], COMPACT, "valid"),
+    (&[HOLE, "2 ack 0 1 - other"], COMPACT, LOST),
+    (&[HOLE, "2 ack 0 1 - k"], COMPACT, "valid"),
+    (&[EXPIRED], COMPACT, "valid"),
+    (&[EXPIRED, "8 read 0 0 a - x, 9 read 0 3 c - x"], COMPACT, LOST),
+    (&[EXPIRED, "9 read 0 3 c - x"], COMPACT, "valid"),
+    (&[HOLE, "4 ack 0 3 - other"], COMPACT, "unknown unseen:1"),
     (&[REPLACED, "4 committed - - - - - x, 9 read 0 2 c"], COMPACT, "valid"),
     (&[REPLACED, "4 aborted - - - - - x"], COMPACT, LOST),
-    (&[DELETED, "9 read 0 2 c"], COMPACT, "invalid wrong-compaction:1"),
+    (&[DELETED, "9 read 0 2 c"], COMPACT, "invalid lost-write:1 wrong-compaction:1"),
+    (&[DELETED, "9 read 0 1 - k x, 10 read 0 2 c"], COMPACT, "valid"),
+    (&[DELETED, "9 read 0 1 - k, 90000 read 0 0 a - x, 90001 read 0 2 c - x"], COMPACT, "invalid wrong-compaction:1"),
     (&[DELETED, "90000 read 0 2 c"], COMPACT, "valid"),
     (&[DELETED, "9 read 0 2 c, 4 ack 0 3 d k, 9 read 0 3 d"], COMPACT, "valid"),
     // Transactions.

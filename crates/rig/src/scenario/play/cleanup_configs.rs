@@ -65,7 +65,7 @@ impl Player<'_> {
                     if let Ok(responses) = try_join_all(requests).await {
                         let all = responses.iter().flatten();
                         let configs =
-                            all.filter_map(|(name, it)| CleanupConfig::parse(name, it)).collect();
+                            all.flat_map(|(name, it)| CleanupConfig::parse(name, it)).collect();
                         let report = CleanupValue::Reported { topic, requested_ns, configs };
                         recorder.record(ObserverEvent::Cleanup(report).into());
                     }

@@ -82,7 +82,7 @@ impl Player<'_> {
     pub(super) fn record_config_change(&self, key: &Key, name: &str, value: &str) {
         let topic = ConfigTarget::Topic(history::topic_of(key.as_str()).to_owned());
         self.cluster.note_config(topic, name, Some(value));
-        if let Some(config) = CleanupConfig::parse(name, value) {
+        for config in CleanupConfig::parse(name, value) {
             self.record_cleanup_config(key, config);
         }
         if let Some(change) = retention_change(&self.clients.key_in_history(key), name, value) {
