@@ -41,6 +41,7 @@ use broker_files::health::Health;
 pub use broker_files::health::{Condition, Period};
 pub use broker_files::overview;
 pub use broker_files::replica_files::{Comparison, OpenTransaction};
+pub use broker_files::replica_keys::DifferingKey;
 pub use causes::Cause;
 pub use defects::excuse::{Attributed, excused};
 pub use defects::identity::{CRASH_PREFIX, DefectId, Identified};

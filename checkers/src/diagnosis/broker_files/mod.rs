@@ -3,7 +3,7 @@
 //! | purpose | file |
 //! |---|---|
 //! | each partition's table of offsets, its inequalities and what it lacks | `offsets/` |
-//! | other findings from those files alone | `survey.rs`, `logged_losses.rs`, `log_ends.rs`, `offset_resets.rs`, `replica_files.rs`, `segment_damage.rs`, `described.rs` |
+//! | other findings from those files alone | `survey.rs`, `logged_losses.rs`, `log_ends.rs`, `offset_resets.rs`, `replica_files.rs`, `replica_keys.rs`, `segment_damage.rs`, `described.rs` |
 //! | the outages that they show | `health/` |
 //! | their summary | `overview/` |
 
@@ -17,5 +17,6 @@ pub(super) mod offset_resets;
 pub(super) mod offsets;
 pub mod overview;
 pub(super) mod replica_files;
+pub(super) mod replica_keys;
 pub(super) mod segment_damage;
 pub(super) mod survey;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use history::broker::BrokerChange as Change;
 use serde::Serialize;
 
+use super::replica_keys::{DifferingKey, compare_keys};
 use super::segment_damage;
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::broker_logs::{BrokerLogs, Event};
@@ -37,9 +38,16 @@ pub struct ReplicaFiles {
 pub struct Comparison {
     pub partition: String,
     pub replicas: Vec<ReplicaFiles>,
-    /// Whether the offsets that several replicas have are equal. `None` if there are none.
+    /// Whether the offsets that several replicas have are equal, and no key differs. `None` if there
+    /// are no such offsets.
     pub agree: Option<bool>,
     pub diverge_at: Option<i64>,
+    /// The first keys of a compacted partition whose value depends on the replica.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub differing_keys: Vec<DifferingKey>,
+    /// True if the partition is compacted, but the files do not show every key of its replicas.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_unread_keys: bool,
 }
 
 /// A transaction that has no marker in any imported segment, or that a tool lists as hanging.
@@ -118,9 +126,21 @@ pub(in crate::diagnosis) fn compare<'a>(
             damaged: damaged.iter().take(MAX_LISTED).map(|(offset, _)| *offset).collect(),
         });
     }
-    let agree = (diverge_at.is_some() || share_offsets(&batches)).then_some(diverge_at.is_none());
+    // Beyond a divergence, the replicas' records do not form one log.
+    let has_keys = is_compacted && diverge_at.is_none() && batches.len() > 1;
+    let keys = if has_keys { compare_keys(partition, &events, risks) } else { Some(Vec::new()) };
+    let (has_unread_keys, differing_keys) = (keys.is_none(), keys.unwrap_or_default());
+    let differs = diverge_at.is_some() || !differing_keys.is_empty();
+    let agree = (differs || share_offsets(&batches)).then_some(!differs);
     let partition = partition.to_owned();
-    (!replicas.is_empty()).then_some(Comparison { partition, replicas, agree, diverge_at })
+    (!replicas.is_empty()).then_some(Comparison {
+        partition,
+        replicas,
+        agree,
+        diverge_at,
+        differing_keys,
+        has_unread_keys,
+    })
 }
 
 /// Returns each range of absent offsets, and the event of the batch after it.

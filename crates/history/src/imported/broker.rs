@@ -167,6 +167,10 @@ pub enum BrokerChange {
         producers: Vec<SegmentProducer>,
         max_timestamp_ms: Option<i64>,
     },
+    /// Consecutive records of a dumped segment that has [`Self::Segment::has_records`].
+    Records {
+        records: Vec<DumpedRecord>,
+    },
     /// The node's next events about the partition concern the topic with this ID.
     TopicId {
         id: String,
@@ -209,6 +213,9 @@ pub enum BrokerChange {
         base_offset: Option<i64>,
         max_timestamp_ms: Option<i64>,
         padding_bytes: u64,
+        /// True if the segment is intact, and [`Self::Records`] events list all of its records.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        has_records: bool,
     },
     /// A part of a segment or dump that is neither valid nor padding. `offset` was expected next.
     SegmentDamage {
@@ -299,6 +306,27 @@ pub struct SegmentProducer {
     /// The offset and timestamp of its first record in the segment after that marker.
     pub open_from: Option<i64>,
     pub timestamp_ms: Option<i64>,
+}
+
+/// A record of a dump, without its value.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct DumpedRecord {
+    pub offset: i64,
+    pub kind: RecordKind,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// The ID of its producer, if it belongs to a transaction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub producer: Option<i64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RecordKind {
+    Value,
+    Tombstone,
+    CommitMarker,
+    AbortMarker,
 }
 
 impl BrokerChange {

@@ -80,13 +80,18 @@ struct Section<'a> {
 }
 
 impl Section<'_> {
-    fn add_batch(&mut self, batch: Batch, line: u64) {
+    fn add_batch(&mut self, batch: Batch, text: &str, line: u64) {
+        // A record in an old format stands for its batch, and old releases print no count.
+        let count = number(text, " count: ").filter(|_| starts_like_batch(text));
+        self.segment.listing.expect(count.unwrap_or(1));
         self.segment.add_batch(batch, Some(line));
         self.decoded.cover(&batch);
         (self.next, self.unprinted) = (Stamp::of(&batch), None);
     }
 
     fn add_record(&mut self, text: &str, line: u64) {
+        let producer = self.segment.batches.last().and_then(|(it, _)| Some(it.producer?.0));
+        self.segment.listing.add(dump_lines::keyed_record(text, producer), line);
         let may_be_metadata =
             [METADATA_PARTITION, UNKNOWN_PARTITION].contains(&locate(self.path).1);
         let offset = number(text, "offset: ").filter(|_| !text.starts_with("payload"));
@@ -156,7 +161,7 @@ pub(super) fn read(
             sections.push(std::mem::replace(&mut current, next));
             used += 1;
         } else if let Some(batch) = dump_lines::batch(line) {
-            current.add_batch(batch, number);
+            current.add_batch(batch, line, number);
             if !starts_like_batch(line) {
                 current.add_record(line, number);
             }

@@ -5,6 +5,7 @@
 //! the formats before 0.11 are printed the same way.
 
 use history::BatchMark;
+use history::broker::{DumpedRecord, RecordKind};
 
 use super::fields::{after, name, number};
 
@@ -110,4 +111,28 @@ pub(crate) fn record(line: &str) -> Option<Record<'_>> {
     };
     let key = after(split.map_or(line, |(rest, _)| rest), " key: ");
     Some(Record { offset, key, payload })
+}
+
+/// Returns `None` unless `line` shows a record with its exact key. A key that is binary, spans lines
+/// or was rewritten by a decoder is not printed in its stated size.
+pub(super) fn keyed_record(line: &str, producer: Option<i64>) -> Option<DumpedRecord> {
+    let (Record { offset, payload, .. }, header) = (record(line)?, header(line));
+    let kind = match payload {
+        Payload::Marker { is_abort: true } => RecordKind::AbortMarker,
+        Payload::Marker { is_abort: false } => RecordKind::CommitMarker,
+        _ if value_size(header)? < 0 => RecordKind::Tombstone,
+        _ => RecordKind::Value,
+    };
+    let size: i64 = [" keySize: ", " keysize: "].iter().find_map(|it| number(header, it))?;
+    let key = match usize::try_from(size) {
+        Ok(size) if !matches!(payload, Payload::Marker { .. }) => {
+            let (key, rest) =
+                line[header.len()..].strip_prefix(" key: ")?.split_at_checked(size)?;
+            let is_exact =
+                (rest.is_empty() || rest.starts_with(" payload:")) && !key.contains('\u{fffd}');
+            Some(is_exact.then(|| key.to_owned())?)
+        }
+        _ => None,
+    };
+    Some(DumpedRecord { offset, kind, key, producer })
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::METADATA_PARTITION;
-use history::broker::{BrokerChange, BrokerEvent, Damage, SegmentProducer};
+use history::broker::{BrokerChange, BrokerEvent, Damage, DumpedRecord, SegmentProducer};
 
 use super::Evidence;
 use super::batches::{Part, Scan};
@@ -53,10 +53,40 @@ pub(crate) fn partition_of(segment: &str) -> Option<&str> {
     Some(locate(segment).1).filter(|name| *name != UNKNOWN_PARTITION && is_live_segment(segment))
 }
 
+/// The records that a dump shows of one segment.
+#[derive(Default)]
+pub(super) struct Listing {
+    /// Each record with its line.
+    records: Vec<(DumpedRecord, u64)>,
+    /// The number of records that the current batch has yet to show.
+    expected: u32,
+    has_gaps: bool,
+}
+
+impl Listing {
+    /// Starts a batch of `count` records.
+    pub(super) const fn expect(&mut self, count: u32) {
+        self.has_gaps |= self.expected > 0;
+        self.expected = count;
+    }
+
+    /// Adds a record, which is `None` if its key is illegible.
+    pub(super) fn add(&mut self, record: Option<DumpedRecord>, line: u64) {
+        self.expected = self.expected.saturating_sub(1);
+        self.has_gaps |= record.is_none();
+        self.records.extend(record.filter(|_| !self.has_gaps).map(|it| (it, line)));
+    }
+
+    fn into_complete(self) -> Option<Vec<(DumpedRecord, u64)>> {
+        (!self.has_gaps && self.expected == 0).then_some(self.records)
+    }
+}
+
 /// What has been read of one segment.
 #[derive(Default)]
 pub(super) struct Segment {
     pub(super) batches: Vec<Listed>,
+    pub(super) listing: Listing,
     /// Each damaged place, with the offset that was expected there and its line in a dump.
     damage: Vec<(Damage, Option<i64>, Option<u64>)>,
     /// The number of damaged places, including those that are not listed.
@@ -87,6 +117,7 @@ impl Segment {
                         segment.add_damage(Damage::Unreadable, None);
                     }
                     segment.add_batch(batch, None);
+                    segment.listing.has_gaps = true;
                 }
                 Part::Invalid { resumes_at } => {
                     segment.add_damage(Damage::InvalidBytes { bytes, resumes_at }, None);
@@ -165,6 +196,12 @@ impl Segment {
                 );
             }
         }
+        let is_intact = self.damage_count == 0 && batches.iter().all(|(it, _)| it.is_valid);
+        let records = self.listing.into_complete().filter(|_| is_listed && is_intact);
+        for chunk in records.iter().flat_map(|it| it.chunks(MAX_BATCHES_PER_EVENT)) {
+            let records = chunk.iter().map(|(record, _)| record.clone()).collect();
+            push(Some(chunk[0].1), BrokerChange::Records { records });
+        }
         for (damage, offset, line) in self.damage {
             if let Damage::TornTail { bytes } = damage {
                 evidence
@@ -179,6 +216,7 @@ impl Segment {
                 base_offset,
                 max_timestamp_ms: newest(&batches),
                 padding_bytes,
+                has_records: records.is_some(),
             },
         );
     }

@@ -92,6 +92,10 @@ pub(super) fn describe_cited(change: &Change) -> Option<String> {
         Change::Rolled { offset } => Some(format!("starts a segment at offset {offset}")),
         Change::TopicId { id } => Some(format!("topic ID is {id}")),
         Change::Complaint(complaint) => Some(complaint.text()),
+        Change::Records { records } => {
+            let offsets = (records.first()?.offset, records.last()?.offset);
+            Some(format!("lists its records within {}", offset_range(offsets)))
+        }
         Change::Stopped => Some("has shut down".to_owned()),
         Change::LastLine => Some("its log ends".to_owned()),
         _ => describe(change),

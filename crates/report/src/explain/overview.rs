@@ -11,6 +11,7 @@ use checkers::diagnosis::{
     Basis, Comparison, Condition, OpenTransaction, Period, Severity, duration, offset_range,
 };
 use chrono::DateTime;
+use history::source::printable;
 use serde::Serialize;
 
 use super::headline::{headline, in_headline};
@@ -235,7 +236,17 @@ fn replicas(comparisons: &[Comparison]) -> Vec<String> {
         entries
             .extend(diverge_at.map(|offset| format!("{partition} diverges at offset {offset}.")));
     }
-    for Comparison { partition, replicas, .. } in comparisons {
+    for Comparison { partition, replicas, differing_keys, .. } in comparisons {
+        entries.extend(differing_keys.first().map(|it| {
+            let (key, others) = (printable(&it.key), differing_keys.len() > 1);
+            format!(
+                "{partition} differs in key `{key}`: its value is offset {} in {}, but not in {}.{}",
+                it.offset,
+                it.replica,
+                it.other,
+                if others { " Other keys differ too." } else { "" }
+            )
+        }));
         for files in replicas {
             let replica = &files.replica;
             if let Some((hole, others)) = files.holes.split_first() {
@@ -269,8 +280,15 @@ fn replicas(comparisons: &[Comparison]) -> Vec<String> {
                 format!(" {partition} ends at offset {low} in {short}, and at {high} in {long}.")
             })
         });
+        let unread = with(Some(true)).find(|it| it.has_unread_keys).map_or_default(|it| {
+            format!(
+                " The keys of {} were not compared, which needs intact dumps with --print-data-log, \
+                 and keys that are text.",
+                it.partition
+            )
+        });
         format!(
-            "The replicas of {subject} agree on all common offsets.{}",
+            "The replicas of {subject} agree on all common offsets.{}{unread}",
             lagging.unwrap_or_default()
         )
     }));

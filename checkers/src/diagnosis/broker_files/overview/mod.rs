@@ -335,6 +335,7 @@ fn examined(history: &History, logs: &BrokerLogs) -> Examined {
                 continue;
             }
             Change::Transactions { .. }
+            | Change::Records { .. }
             | Change::Segment { .. }
             | Change::SegmentDamage { .. }
             | Change::Checkpoint { .. } => continue,

@@ -2,6 +2,7 @@
 
 mod brokers;
 mod clients;
+mod compacted_dumps;
 mod products;
 mod recorded;
 mod repeating;
