@@ -37,6 +37,9 @@ pub enum Condition {
     Finds(Key, Duration, i64),
     /// The leader's log has no record at this offset, but a consumer can read past it.
     Compacted(Key, i64),
+    /// A `read_committed` consumer of the leader ends with the value at this offset for this record
+    /// key, or with none.
+    KeyIs(Key, String, Option<i64>),
     /// The fault with this step label has intercepted a message.
     Intercepted(String),
 }
@@ -54,6 +57,7 @@ impl Condition {
             | Self::EpochIs(key, _)
             | Self::Finds(key, ..)
             | Self::Compacted(key, _)
+            | Self::KeyIs(key, ..)
             | Self::CatchesUp(key, _)
             | Self::Commits(key) => Some(key),
             Self::Respond(_) | Self::Alive(_) | Self::Fenced(_) | Self::Intercepted(_) => None,
@@ -77,6 +81,7 @@ impl Condition {
             | Self::EpochIs(..)
             | Self::Commits(_)
             | Self::Finds(..)
+            | Self::KeyIs(..)
             | Self::Compacted(..) => &[],
         }
     }
@@ -150,6 +155,12 @@ pub(super) fn condition(words: &[&str]) -> Result<Condition, String> {
         ["offset", offset, "of", key, "is", "compacted"] => {
             Condition::Compacted(key_of(key)?, offset_of(offset)?)
         }
+        ["key", name, "of", key, "is", "at", "offset", offset] => {
+            Condition::KeyIs(key_of(key)?, (*name).to_owned(), Some(offset_of(offset)?))
+        }
+        ["key", name, "of", key, "is", "absent"] => {
+            Condition::KeyIs(key_of(key)?, (*name).to_owned(), None)
+        }
         [rest @ .., "intercepted"] => Condition::Intercepted(rest.join(" ")),
         [rest @ .., "are" | "is", "alive"] => Condition::Alive(nodes(rest)?),
         [rest @ .., "are" | "is", "fenced"] => Condition::Fenced(nodes(rest)?),
@@ -161,7 +172,8 @@ pub(super) fn condition(words: &[&str]) -> Result<Condition, String> {
                  `hw of PARTITION reaches end`, `leo|hw of PARTITION on NODES reaches OFFSET`, \
                  `leo of PARTITION on NODES reaches end`, \
                  `lookup of PARTITION since TIME finds OFFSET`, \
-                 `offset OFFSET of PARTITION is compacted`, `NODES respond`, \
+                 `offset OFFSET of PARTITION is compacted`, \
+                 `key NAME of PARTITION is at offset OFFSET|absent`, `NODES respond`, \
                  `NODES are alive|fenced` or `RULE intercepted`"
                     .into(),
             );

@@ -8,8 +8,8 @@ use history::NodeEvent;
 
 use super::condition::{Condition, OffsetKind};
 use super::step::{
-    Acks, Action, ApplicationStep, DEFAULT_TIMEOUT, Injection, LOGGER, Program, Start, Step,
-    TransactionStep, UpgradeStep,
+    Acks, Action, ApplicationStep, DEFAULT_TIMEOUT, Injection, LOGGER, Program, RecordKey, Start,
+    Step, TransactionStep, UpgradeStep,
 };
 use crate::fault_step::compact;
 use crate::selector::Selector;
@@ -29,6 +29,10 @@ fn time(duration: Duration) -> String {
 
 fn within(timeout: Duration) -> String {
     if timeout == DEFAULT_TIMEOUT { String::new() } else { format!(" within {}", time(timeout)) }
+}
+
+fn keyed(key: Option<&RecordKey>) -> String {
+    key.map_or_default(|it| format!(" key={}{}", it.name, word(it.is_tombstone, " tombstone", "")))
 }
 
 fn events(events: &[NodeEvent]) -> String {
@@ -91,10 +95,7 @@ impl Display for Action {
                     Acks::Leader => " acks=1",
                     Acks::All => "",
                 })?;
-                if let Some(key) = record_key {
-                    write!(f, " key={}{}", key.name, word(key.is_tombstone, " tombstone", ""))?;
-                }
-                f.write_str(&within(*limit))
+                write!(f, "{}{}", keyed(record_key.as_ref()), within(*limit))
             }
             Self::Transaction(producer, step) => transaction(f, producer, step),
             Self::Read(key) => write!(f, "read {key}"),
@@ -156,8 +157,8 @@ fn transaction(f: &mut Formatter<'_>, producer: &str, step: &TransactionStep) ->
             write!(f, "begin {producer}")
         }
         TransactionStep::Begin { transactional_id: id } => write!(f, "begin {producer} as {id}"),
-        TransactionStep::Send { partition, count } => {
-            write!(f, "send {count} to {partition} in {producer}")
+        TransactionStep::Send { partition, count, record_key } => {
+            write!(f, "send {count} to {partition}{} in {producer}", keyed(record_key.as_ref()))
         }
         TransactionStep::SendOffsets { partition, offset, group } => {
             write!(f, "send-offsets {partition} at {offset} for {group} in {producer}")
@@ -232,6 +233,10 @@ impl Display for Condition {
                 write!(f, "lookup of {key} since {} finds {offset}", time(*age))
             }
             Self::Compacted(key, offset) => write!(f, "offset {offset} of {key} is compacted"),
+            Self::KeyIs(key, name, Some(offset)) => {
+                write!(f, "key {name} of {key} is at offset {offset}")
+            }
+            Self::KeyIs(key, name, None) => write!(f, "key {name} of {key} is absent"),
             Self::Intercepted(label) => write!(f, "{} intercepted", compact(label)),
         }
     }

@@ -224,9 +224,8 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         return Ok(Action::Application(step));
     }
     Ok(match words {
-        ["send", count, "to", key, "in", producer] if limit.is_none() => {
-            let (partition, count) = (key_of(key)?, count_of(count)?);
-            transaction(producer, TransactionStep::Send { partition, count })?
+        ["send", rest @ .., "in", producer] if rest.last() != Some(&"=") => {
+            transaction(producer, send_in_transaction(rest, limit)?)?
         }
         ["send", rest @ ..] => send(rest, timed, true)?,
         ["attempt", rest @ ..] => send(rest, timed, false)?,
@@ -422,7 +421,7 @@ fn rejected_action(words: &[&str]) -> Result<Action, String> {
 }
 
 fn send(words: &[&str], limit: Duration, must: bool) -> Result<Action, String> {
-    const USAGE: &str = "expected `N to PARTITION [acks=all|1|0] [key=NAME [tombstone]]`, or `send N to PARTITION in PRODUCER` without options";
+    const USAGE: &str = "expected `N to PARTITION [acks=all|1|0] [key=NAME [tombstone]]`, or `send N to PARTITION [key=NAME [tombstone]] in PRODUCER`";
     let [count, "to", key, options @ ..] = words else { return Err(USAGE.into()) };
     let (mut options, mut acks, mut name, mut is_tombstone) = (options, Acks::All, None, false);
     while !options.is_empty() {
@@ -441,6 +440,15 @@ fn send(words: &[&str], limit: Duration, must: bool) -> Result<Action, String> {
     let record_key = name.map(|name| RecordKey { name, is_tombstone });
     let count = count_of(count)?;
     Ok(Action::Send { count, key: key_of(key)?, acks, limit, must, record_key })
+}
+
+fn send_in_transaction(words: &[&str], limit: Option<Duration>) -> Result<TransactionStep, String> {
+    match send(words, DEFAULT_TIMEOUT, true)? {
+        Action::Send { count, key, acks: Acks::All, record_key, .. } if limit.is_none() => {
+            Ok(TransactionStep::Send { partition: key, count, record_key })
+        }
+        _ => Err("a send in a transaction needs acks=all, and takes no `within`".into()),
+    }
 }
 
 #[cfg(test)]
@@ -463,6 +471,20 @@ mod tests {
             matches!(send, Action::Send { record_key, acks: Acks::Leader, .. } if record_key == expected)
         );
         assert!("send 1 to t-0 tombstone".parse::<Step>().unwrap_err().contains("key=NAME"));
+    }
+
+    #[test]
+    fn send_in_a_transaction_takes_a_record_key_but_no_other_option() {
+        let record_key = Some(RecordKey { name: "a".into(), is_tombstone: true });
+        let send = TransactionStep::Send { partition: Key::from("t-0"), count: 1, record_key };
+        assert_eq!(
+            action("send 1 to t-0 key=a tombstone in A"),
+            Action::Transaction("A".into(), send)
+        );
+        assert!(matches!(action("send 1 to t-0 key=in tombstone"), Action::Send { .. }));
+        for text in ["send 1 to t-0 acks=1 in A", "send 1 to t-0 in A within 1s"] {
+            assert!(text.parse::<Step>().unwrap_err().contains("needs acks=all"), "{text}");
+        }
     }
 
     #[test]

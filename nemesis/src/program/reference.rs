@@ -74,7 +74,7 @@ const CLIENTS: &[Row] = &[
          fences `A`",
     ),
     (
-        &["send 2 to t-0 in A"],
+        &["send 2 to t-0 in A", "send 1 to t-0 key=a tombstone in A"],
         "sends unique values in that transaction, all of which must be acknowledged",
     ),
     (
@@ -515,6 +515,12 @@ const CONDITIONS: &[Row] = &[
     (
         &["offset 3 of t-0 is compacted"],
         "the leader's log has no record at this offset, but a consumer can read past it",
+    ),
+    (
+        &["key a of t-0 is at offset 4", "key a of t-0 is absent"],
+        "a `read_committed` read of the leader's log ends with the value at this offset for the \
+         key. An absent key has no record, or ends with a tombstone. Each transaction marker takes \
+         one offset",
     ),
     (&["L,F respond"], "these nodes respond"),
     (&["L,F are alive"], "every responding broker lists them as alive"),

@@ -487,7 +487,7 @@ pub struct RecordKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransactionStep {
     Begin { transactional_id: String },
-    Send { partition: Key, count: usize },
+    Send { partition: Key, count: usize, record_key: Option<RecordKey> },
     SendOffsets { partition: Key, offset: i64, group: String },
     Commit,
     Abort,

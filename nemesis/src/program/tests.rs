@@ -51,7 +51,7 @@ fn nodes() -> impl Strategy<Value = Vec<Selector>> {
     vec(one, 1..4)
 }
 
-/// Returns conditions. The first nine can be expected.
+/// Returns conditions. The first eleven can be expected.
 fn conditions(key: &Key, nodes: &[Selector], time: Duration, offset: i64) -> Vec<Condition> {
     let (key, nodes) = (|| key.clone(), || nodes.to_vec());
     vec![
@@ -64,6 +64,8 @@ fn conditions(key: &Key, nodes: &[Selector], time: Duration, offset: i64) -> Vec
         Condition::Reached(OffsetKind::HighWatermark, key(), nodes(), offset),
         Condition::Commits(key()),
         Condition::Finds(key(), time, offset),
+        Condition::KeyIs(key(), "a".to_owned(), Some(offset)),
+        Condition::KeyIs(key(), "a".to_owned(), None),
         Condition::CatchesUp(key(), vec![Selector::All]),
         Condition::Reached(OffsetKind::LogEnd, key(), nodes(), offset),
         Condition::EpochIs(key(), 3),
@@ -126,19 +128,21 @@ fn fault_steps(from: &[Selector], to: &[Selector]) -> Vec<FaultStep> {
 
 fn actions(key: &Key, nodes: &[Selector], time: Duration, count: u8, flag: bool) -> Vec<Action> {
     let (key, name, offset) = (|| key.clone(), || "A".to_owned(), i64::from(count));
+    let record_key =
+        || count.is_multiple_of(2).then(|| RecordKey { name: name(), is_tombstone: flag });
     let send = |must| Action::Send {
         count: count.into(),
         key: key(),
         acks: [Acks::None, Acks::Leader, Acks::All][usize::from(count % 3)],
         limit: time,
         must,
-        record_key: count.is_multiple_of(2).then(|| RecordKey { name: name(), is_tombstone: flag }),
+        record_key: record_key(),
     };
     let conditions = conditions(&key(), nodes, time, offset);
-    let expectable = conditions[usize::from(count % 9)].clone();
+    let expectable = conditions[usize::from(count % 11)].clone();
     let transactions = [
         TransactionStep::Begin { transactional_id: if flag { name() } else { count.to_string() } },
-        TransactionStep::Send { partition: key(), count: count.into() },
+        TransactionStep::Send { partition: key(), count: count.into(), record_key: record_key() },
         TransactionStep::SendOffsets { partition: key(), offset, group: "g".to_owned() },
         TransactionStep::Commit,
         TransactionStep::Abort,

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use cluster::deadline::Deadline;
 use history::ObserverEvent;
-use history::{ExemptValue, Key, KeyedRecordsValue};
+use history::{ExemptValue, Key};
 
 use super::clients::QueueClients;
 use super::closing::ClosingWrites;
@@ -155,13 +155,7 @@ impl ScriptedClient {
         }
         let record_key = self.record_key.clone();
         if let (Some(record_key), Some(target)) = (&record_key, self.context.partitions.get(key)) {
-            let value = KeyedRecordsValue {
-                partition: target.key.to_string(),
-                key: record_key.name.clone(),
-                tombstones: record_key.is_tombstone,
-                values: values.clone(),
-            };
-            self.context.journal.observe(ObserverEvent::KeyedRecords(value));
+            self.context.journal.observe(record_key.event(&target.key, values.clone()));
         }
         let sending = on_thread("scripted-send", move || {
             let (sent, is_usable) =

@@ -21,7 +21,7 @@ use crate::clients::api::{
 };
 use crate::shared::clock::now_ms;
 use crate::shared::plan::{Acks, ProducerPlan};
-use crate::shared::records::writer::{RecordWriter, Sizing};
+use crate::shared::records::writer::{RecordKey, RecordWriter, Sizing};
 use crate::workload::context::Context;
 
 const DEADLINE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -155,13 +155,25 @@ impl TransactionalProducer {
     /// Enqueues a new value for the partition with index `key`, and returns it. Returns `None` if
     /// no transaction is open.
     pub(super) fn send(&mut self, key: usize) -> Option<i64> {
+        self.send_with_key(key, None)
+    }
+
+    /// Like [`Self::send`], with the record key of a scenario step.
+    pub(super) fn send_with_key(
+        &mut self,
+        key: usize,
+        record_key: Option<&RecordKey>,
+    ) -> Option<i64> {
         let (client, open) = (self.client.as_ref()?, self.open.as_mut()?);
         let target = self.context.partitions.get(key)?;
         let value = self.context.next_transactional_value.fetch_add(1, Ordering::Relaxed);
         open.sends.insert(value, (target.key.clone(), None));
         open.in_flight += 1;
+        if let Some(record_key) = record_key {
+            self.context.journal.observe(record_key.event(&target.key, vec![value]));
+        }
         let time_ms = client.sets_timestamps().then(now_ms);
-        let content = self.writer.encode(target.origin(), value, time_ms, None);
+        let content = self.writer.encode(target.origin(), value, time_ms, record_key);
         let record = ProducerRecord { topic: &target.topic, partition: target.partition, content };
         // A rejected send gets a delivery report too.
         client.send(OpenSend { process: self.number, key, value, since_ns: 0 }, &record);

@@ -9,6 +9,7 @@ use history::Key;
 
 use super::producer::{Consumed, TransactionalProducer};
 use crate::queue::clients::QueueClients;
+use crate::shared::records::writer::RecordKey;
 use crate::shared::thread::on_thread;
 use crate::workload::context::Context;
 
@@ -27,6 +28,7 @@ pub enum TransactionStep {
     Send {
         partition: Key,
         count: usize,
+        record_key: Option<RecordKey>,
     },
     /// Adds a consumer offset of `group`, as a consumer that is not one of its members.
     SendOffsets {
@@ -84,11 +86,11 @@ fn execute(
             producers.entry(name).or_insert(producer).begin()
         }
         (_, None) => Err(format!("{name} has no open transaction")),
-        (TransactionStep::Send { partition, count }, Some(producer)) => {
+        (TransactionStep::Send { partition, count, record_key }, Some(producer)) => {
             let index = context.partitions.index_of(partition);
             let index = index.ok_or_else(|| format!("unknown partition {partition}"))?;
             for _ in 0..*count {
-                producer.send(index);
+                producer.send_with_key(index, record_key.as_ref());
             }
             producer.flush()
         }

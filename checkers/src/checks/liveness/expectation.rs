@@ -135,6 +135,18 @@ impl Comparison {
                     );
                 }
             }
+            PartitionCondition::KeyValue(expected) => {
+                let Some(Response::KeyValue(actual)) = &observed.response else { return None };
+                if actual != expected {
+                    let found = actual.map_or("absent".to_owned(), |it| format!("at offset {it}"));
+                    self.add(
+                        AnomalyKind::WrongAnswer,
+                        key,
+                        format!("the key is {found}"),
+                        Json::Null,
+                    );
+                }
+            }
             PartitionCondition::Rejected => {
                 if *observed.response.as_ref()? == Response::Accepted {
                     self.add(

@@ -26,6 +26,7 @@ pub(crate) const CHECKER: Checker = gray_box(
         AnomalyKind::WrongLeader,
         AnomalyKind::WronglyAccepted,
         AnomalyKind::WrongLookup,
+        AnomalyKind::WrongAnswer,
         AnomalyKind::IsrInvalid,
     ],
     check,

@@ -118,7 +118,9 @@ const fn is_request(wait: &WaitValue) -> bool {
     matches!(
         wait.expectation,
         Expectation::Partition {
-            condition: PartitionCondition::Lookup(_) | PartitionCondition::Rejected,
+            condition: PartitionCondition::Lookup(_)
+                | PartitionCondition::KeyValue(_)
+                | PartitionCondition::Rejected,
             ..
         }
     )

@@ -10,7 +10,7 @@ use super::view::{Replication, View, cluster_view};
 use crate::nodes::node::NodeSpec;
 
 /// The `ListOffsets` timestamp that selects the log start offset.
-const EARLIEST: LogOffset = LogOffset::Since(-2);
+pub(super) const EARLIEST: LogOffset = LogOffset::Since(-2);
 
 /// Requests the bounds of `partitions` once. Partitions whose leader does not return the requested
 /// offsets are absent from the result. `now_ns` is the current time of the history.

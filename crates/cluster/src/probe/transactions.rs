@@ -14,7 +14,7 @@ use crate::shared::batches::read_transactional;
 /// From version 5 on, a new leader returns an error instead of a stale offset (KIP-207).
 const LIST_OFFSETS: Versions = 5..=7;
 const READ_UNCOMMITTED: i8 = 0;
-const READ_COMMITTED: i8 = 1;
+pub(super) const READ_COMMITTED: i8 = 1;
 
 /// Samples the LSO and then the high watermark of `partitions`, omitting those with an error.
 /// `now_ns` is the current time of the history.

@@ -94,6 +94,8 @@ pub enum PartitionCondition {
     Committed,
     /// `ListOffsets` by timestamp returns this offset.
     Lookup(i64),
+    /// A `read_committed` read ends with the value at this offset for the step's key, or with none.
+    KeyValue(Option<i64>),
     /// The cluster does not accept the step's request.
     Rejected,
 }
@@ -136,6 +138,8 @@ pub struct PartitionState {
 pub enum Response {
     /// The offset that `ListOffsets` returned.
     Offset(i64),
+    /// The offset of the value with which a read ended for the step's key, if it has one.
+    KeyValue(Option<i64>),
     /// The request succeeded, or at least one record was acknowledged.
     Accepted,
     /// The request failed with this error, or no record was acknowledged.

@@ -1,6 +1,6 @@
 //! Describes a scenario's steps to a reader who knows Kafka, but not their syntax.
 
-use nemesis::{Acks, Action, Start, Step, TransactionStep};
+use nemesis::{Acks, Action, RecordKey, Start, Step, TransactionStep};
 use nemesis::{FaultKind, HealTarget, Selector};
 
 /// Returns a sentence with code in backticks, or `None` for a step that only serves the rig.
@@ -18,8 +18,10 @@ fn nodes(selectors: &[Selector]) -> String {
     selectors.iter().map(Selector::to_string).collect::<Vec<_>>().join(", ")
 }
 
-fn records(count: usize) -> String {
-    checkers::counted(count as u64, "record")
+fn records(count: usize, key: Option<&RecordKey>) -> String {
+    let noun = if key.is_some_and(|it| it.is_tombstone) { "tombstone" } else { "record" };
+    checkers::counted(count as u64, noun)
+        + &key.map_or_default(|it| format!(" of key `{}`", it.name))
 }
 
 fn action(step: &Action) -> Option<String> {
@@ -28,14 +30,15 @@ fn action(step: &Action) -> Option<String> {
             return None;
         }
         Action::Let(names, who) => format!("Let {} be the {}", names.join(", "), nodes(who)),
-        Action::Send { count, key, acks, must, .. } => {
+        Action::Send { count, key, acks, must, record_key, .. } => {
             let acks = match acks {
                 Acks::None => "0",
                 Acks::Leader => "1",
                 Acks::All => "all",
             };
             let doubt = if *must { "" } else { ", which may fail" };
-            format!("Produce {} to {key} with acks={acks}{doubt}", records(*count))
+            let records = records(*count, record_key.as_ref());
+            format!("Produce {records} to {key} with acks={acks}{doubt}")
         }
         Action::Transaction(producer, step) => {
             format!("With the transactional producer {producer}, {}", transaction(step))
@@ -79,8 +82,8 @@ fn action(step: &Action) -> Option<String> {
 fn transaction(step: &TransactionStep) -> String {
     match step {
         TransactionStep::Begin { .. } => "begin a transaction".to_owned(),
-        TransactionStep::Send { partition, count } => {
-            format!("produce {} to {partition}", records(*count))
+        TransactionStep::Send { partition, count, record_key } => {
+            format!("produce {} to {partition}", records(*count, record_key.as_ref()))
         }
         TransactionStep::SendOffsets { partition, offset, group } => {
             format!("send offset {offset} of {partition} for the group {group} (TxnOffsetCommit)")

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use history::CleanupConfig;
 use history::record_check::{RecordSetup, TimestampType};
 use history::{Key, Retention, RetentionValue, RunConfigValue};
-use nemesis::{Action, Program};
+use nemesis::{Action, Program, TransactionStep};
 use workloads::MAX_STAMP_BYTES;
 
 use crate::plan::Plan;
@@ -48,7 +48,10 @@ fn max_record_bytes(plan: &Plan, program: &Program) -> u64 {
     let value = plan.vary_records.unwrap_or(plan.queue.producer.value_bytes).max(MAX_STAMP_BYTES);
     let varied = plan.vary_records.map_or(0, |_| MAX_VARIED_PARTS_BYTES);
     let keys = program.actions().filter_map(|action| match action.request() {
-        Action::Send { record_key: Some(key), .. } => Some(key.name.len()),
+        Action::Send { record_key, .. }
+        | Action::Transaction(_, TransactionStep::Send { record_key, .. }) => {
+            Some(record_key.as_ref()?.name.len())
+        }
         _ => None,
     });
     let key = keys.max().unwrap_or(0) as u64;
@@ -217,6 +220,7 @@ mod tests {
     fn record_size_includes_the_longest_scripted_key() {
         let size = |steps: &str| max_record_bytes(&Plan::default(), &steps.parse().unwrap());
         assert_eq!(size("send 1 to t-0 key=a\nsend 1 to t-0 key=abc"), size("send 1 to t-0") + 3);
+        assert_eq!(size("send 1 to t-0 key=ab in A"), size("send 1 to t-0") + 2);
     }
 
     #[test]

@@ -27,6 +27,8 @@ pub(super) struct Sample {
     pub(super) looked_up: Option<Result<i64, String>>,
     /// The state of the offset, for a `compacted` condition that does not hold.
     pub(super) not_compacted: Option<String>,
+    /// The offset of the key's value, for `key` conditions.
+    pub(super) key_value: Option<Result<Option<i64>, String>>,
     /// The backlog of the current leader, for the conditions that end with `reaches end`.
     pub(super) backlog: Backlog,
 }
@@ -41,7 +43,9 @@ impl Sample {
             state.high_watermarks.insert(node.to_string(), marks.high_watermark);
             state.initial_log_end = self.backlog.log_end;
         }
-        observed.response = self.looked_up.clone().and_then(Result::ok).map(Response::Offset);
+        let offset = self.looked_up.clone().and_then(Result::ok).map(Response::Offset);
+        let value = self.key_value.clone().and_then(Result::ok).map(Response::KeyValue);
+        observed.response = offset.or(value);
         observed
     }
 
@@ -151,6 +155,7 @@ fn holds(condition: &Condition, nodes: &BTreeSet<NodeName>, sample: &Sample) -> 
         Condition::Intercepted(_) => sample.stopped > 0,
         Condition::Finds(_, _, offset) => sample.looked_up == Some(Ok(*offset)),
         Condition::Compacted(..) => sample.not_compacted.is_none(),
+        Condition::KeyIs(_, _, offset) => sample.key_value == Some(Ok(*offset)),
         Condition::Commits(key) => sample
             .leader_marks(key)
             .zip(sample.backlog.log_end)
@@ -235,6 +240,12 @@ fn found(condition: &Condition, sample: &Sample) -> String {
             None => "no ListOffsets request was sent".to_owned(),
         },
         Condition::Compacted(..) => sample.not_compacted.clone().unwrap_or_default(),
+        Condition::KeyIs(..) => match &sample.key_value {
+            Some(Ok(Some(offset))) => format!("the key is at offset {offset}"),
+            Some(Ok(None)) => "the key is absent".to_owned(),
+            Some(Err(reason)) => reason.clone(),
+            None => "the partition was not read".to_owned(),
+        },
         Condition::Commits(key) | Condition::CatchesUp(key, _) if sample.marks.is_empty() => {
             format!("no leader of {key} responded")
         }

@@ -219,12 +219,7 @@ impl<'a> Player<'a> {
             Acks::All => workloads::Acks::All,
         };
         let mut producer = self.producer.lock().await;
-        producer.set_record_key(
-            record_key.cloned().map(|RecordKey { name, is_tombstone }| workloads::RecordKey {
-                name,
-                is_tombstone,
-            }),
-        );
+        producer.set_record_key(record_key.cloned().map(workload_key));
         let errors = self.cluster.produce_errors();
         if let Some((topic, partition)) = key.split() {
             let (client_id, topic) = (ScriptedClient::CLIENT_ID, topic.to_owned());
@@ -360,11 +355,17 @@ impl Workload for Player<'_> {
     }
 }
 
+fn workload_key(RecordKey { name, is_tombstone }: RecordKey) -> workloads::RecordKey {
+    workloads::RecordKey { name, is_tombstone }
+}
+
 fn transaction_step(step: TransactionStep) -> workloads::TransactionStep {
     use workloads::TransactionStep as To;
     match step {
         TransactionStep::Begin { transactional_id } => To::Begin { transactional_id },
-        TransactionStep::Send { partition, count } => To::Send { partition, count },
+        TransactionStep::Send { partition, count, record_key } => {
+            To::Send { partition, count, record_key: record_key.map(workload_key) }
+        }
         TransactionStep::SendOffsets { partition, offset, group } => {
             To::SendOffsets { partition, offset, group }
         }

@@ -5,8 +5,8 @@ use std::slice;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster::deadline::Deadline;
-use cluster::probe::check_compacted;
 use cluster::probe::{LogOffset, Replication, offsets, replicas_by_protocol};
+use cluster::probe::{check_compacted, value_offset};
 use cluster::{Cluster, NodeName, NodeSpec};
 use futures_util::future::join_all;
 use history::wait::Timing;
@@ -78,6 +78,9 @@ impl Poller<'_> {
                 (Condition::Compacted(key, offset), _) => {
                     seen.not_compacted = self.check_compacted(key, *offset).await.err();
                 }
+                (Condition::KeyIs(key, name, _), _) => {
+                    seen.key_value = Some(self.value_offset(key, name).await);
+                }
                 (Condition::Commits(key) | Condition::CatchesUp(key, _), _) => {
                     seen = self.sample_leader(key, backlog).await;
                     seen.marks.extend(self.marks(&nodes, key).await);
@@ -126,6 +129,11 @@ impl Poller<'_> {
 
     async fn check_compacted(&self, key: &Key, offset: i64) -> Result<(), String> {
         check_compacted(self.leader(key).await?, key, offset).await
+    }
+
+    async fn value_offset(&self, key: &Key, name: &str) -> Result<Option<i64>, String> {
+        let leader = self.leader(key).await?;
+        value_offset(leader, key, name).await.map_err(|error| format!("{}: {error}", leader.name))
     }
 
     /// Queries the leader of `key` for the offset of the first record no older than `age`.

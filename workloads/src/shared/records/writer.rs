@@ -4,6 +4,7 @@
 //! Most values have at most [`MAX_SMALL_BYTES`]. Every `period`th sequence number of a partition
 //! gets a large one, which bounds the volume and keeps two of them out of one pipelined batch.
 
+use history::{Key, KeyedRecordsValue, ObserverEvent};
 use rand::RngExt as _;
 
 use super::codec::{Codec, Encoded, MAX_HEADERS, Origin, Shape, fill};
@@ -23,6 +24,18 @@ pub struct RecordKey {
     pub name: String,
     /// Send a null value, which deletes the key from a compacted topic.
     pub is_tombstone: bool,
+}
+
+impl RecordKey {
+    /// Returns the event that must precede the sends of `values` with this key.
+    pub(crate) fn event(&self, partition: &Key, values: Vec<i64>) -> ObserverEvent {
+        ObserverEvent::KeyedRecords(KeyedRecordsValue {
+            partition: partition.to_string(),
+            key: self.name.clone(),
+            tombstones: self.is_tombstone,
+            values,
+        })
+    }
 }
 
 /// The parameters of `--vary-records`.

@@ -158,6 +158,7 @@ fn resolve<'a>(
         }
         Condition::Commits(key) => (key, PartitionCondition::Committed),
         Condition::Finds(key, _, offset) => (key, PartitionCondition::Lookup(*offset)),
+        Condition::KeyIs(key, _, offset) => (key, PartitionCondition::KeyValue(*offset)),
         _ => return None,
     })
 }
@@ -171,6 +172,7 @@ const fn check_id(condition: &PartitionCondition) -> &'static str {
             "scenario.high-watermark"
         }
         PartitionCondition::Lookup(_) => "scenario.lookup",
+        PartitionCondition::KeyValue(_) => "scenario.key",
         PartitionCondition::Rejected => "scenario.rejected",
     }
 }
