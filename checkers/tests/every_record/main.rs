@@ -12,6 +12,7 @@
 //! `record.sh` records the runs in `recorded/` again.
 
 mod broker_ids;
+mod compaction;
 mod lanes;
 mod obligations;
 mod queue;
@@ -55,6 +56,8 @@ macro_rules! tests {
 }
 
 tests! {
+    compaction_on_highwater: compaction in "compaction-highwater",
+    compaction_on_kafka: compaction in "compaction-kafka",
     early_responses_on_highwater: early in "highwater",
     early_responses_on_kafka: early in "kafka",
     lanes_on_highwater: lanes in "highwater",

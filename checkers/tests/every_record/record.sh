@@ -17,6 +17,10 @@ record() {
 
 record highwater highwater
 record kafka kafka
+for system in highwater kafka; do
+  "$highwater" scenario run "$here/compaction.toml" --results "$results" --system "$system"
+  store "$results/latest/history.jsonl" "compaction-$system"
+done
 cp -R "$here/../../../examples/systems/kfake" "$results/kfake"
 CGO_ENABLED=0 go build -C "$results/kfake"
 record kfake "$results/kfake"
