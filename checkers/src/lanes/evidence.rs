@@ -86,6 +86,8 @@ pub(crate) struct RecordFacts {
     pub(crate) written_ns: u64,
     /// True if the record was only in the remote store.
     pub(crate) is_remote: bool,
+    /// True if a later tombstone or marker may have expired.
+    pub(crate) may_outlive_tombstones: bool,
     /// Set if two records were seen at its offset, and the earlier one was not acknowledged. The
     /// value is what may have removed the later one.
     pub(crate) divergence: Option<Removal>,

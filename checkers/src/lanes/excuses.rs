@@ -203,8 +203,11 @@ impl Lane<'_> {
             Loss::Either => of_log().or_else(of_coordinator),
         };
         loss.or_else(|| {
-            let (missed, copies) =
-                (self.missed(broken, since_ns, now)?, self.copies(broken.partition));
+            // Kafka checkpoints log start offsets only periodically, and a new replica learns its
+            // own with a delay.
+            let missed = (Act::RestoreCheckpoint, "a replica's outage or move");
+            let copies =
+                (broken.rule == Rule::UndeletedRecords).then(|| self.copies(broken.partition))?;
             copies.iter().find_map(|it| outages.absence(missed, it, since_ns, now.time_ns))
         })
     }
@@ -237,25 +240,5 @@ impl Lane<'_> {
         let since_ns = self.start_ns(now.index);
         let restart = self.conditions.permitting(Act::OmitPartitions, since_ns, now.time_ns).next();
         restart.filter(|_| self.metadata.is_plain() && self.brokers.len() > 1).cloned()
-    }
-
-    /// Returns what a replica may do, and why, if it was out of sync after `since_ns`.
-    fn missed(&self, broken: &Broken, since_ns: u64, now: &Now) -> Option<(Act, &'static str)> {
-        match broken.rule {
-            // Kafka checkpoints log start offsets only periodically, and a new replica learns its
-            // own with a delay.
-            Rule::UndeletedRecords => Some((Act::RestoreCheckpoint, "a replica's outage or move")),
-            // A replica misses a marker or tombstone if it is offline for longer than they are retained.
-            Rule::UncommittedRecord
-            | Rule::HiddenRecord
-            | Rule::HangingTransaction
-            | Rule::RevivedKey => {
-                let age_ms = now.time_ns.saturating_sub(since_ns) / 1_000_000;
-                let written_ms = now.wall_ms.saturating_sub_unsigned(age_ms);
-                now.may_have_elapsed(written_ms, self.metadata.cleanup().tombstone_ms?)
-                    .then_some((Act::Compact, "an outage with a short delete.retention.ms"))
-            }
-            _ => None,
-        }
     }
 }

@@ -16,6 +16,9 @@ impl Lane<'_> {
         let recreated = metadata.created_index.filter(|_| metadata.incarnations > 1);
         let divergence =
             log.zip(broken.subject.record).and_then(|(log, it)| log.divergences.get(&it.offset));
+        let age_ms = now.time_ns.saturating_sub(self.since_ns(broken)) / 1_000_000;
+        let has_elapsed =
+            |ms| now.may_have_elapsed(now.wall_ms.saturating_sub_unsigned(age_ms), ms);
         LaneEvidence {
             lane: self.judgment.name.to_owned(),
             rule: broken.rule,
@@ -40,6 +43,7 @@ impl Lane<'_> {
             record: RecordFacts {
                 written_ns: self.written_ns(broken),
                 is_remote: self.is_remote(broken, now),
+                may_outlive_tombstones: metadata.cleanup().tombstone_ms.is_some_and(has_elapsed),
                 divergence: divergence.copied(),
             },
             replicas: self.replicas(broken, now),

@@ -6,6 +6,7 @@
 //! that operations on the same state overlap.
 
 mod aimed;
+mod changelogs;
 mod consumers;
 mod mix;
 mod presets;

@@ -282,7 +282,13 @@ causes! {
     /// A replica was away for longer than `delete.retention.ms`, and missed a tombstone or a marker.
     CleanerOvertookReplica = "cleaner.overtook-replica",
         title("A replica missed a record that compaction had removed"),
-        remedy("Keep `delete.retention.ms` above any outage of a replica, or empty its log first.");
+        remedy("Keep `delete.retention.ms` above any outage of a replica, or empty its log first."),
+        lanes(&[
+            "lane.hanging-transaction.expired-while-away",
+            "lane.hidden-record.expired-while-away",
+            "lane.revived-key.expired-while-away",
+            "lane.uncommitted-record.expired-while-away",
+        ]);
     /// A lane's read goes past a committed record and returns nothing at its offset, and the probes
     /// show no election that dropped every such record.
     LogRecordSkipped = "log.record-skipped",

@@ -38,6 +38,18 @@ fn failure_of_a_lane_has_a_cause_only_with_its_evidence() {
 }
 
 #[test]
+fn revived_value_is_blamed_on_the_cleaner_only_if_a_replica_was_away() {
+    let after = |node| {
+        let step = |outcome| json!({"id": 1, "phase": "done", "nodes": [node], "outcome": outcome});
+        let restart = json!([{"kill": step("installed")}, {"start": step("healed")}]);
+        causes(&json!([presets::deleted_key(), restart, read(&[1, 0]), read(&[1, 0])]))
+    };
+    let known = "lane.revived-key.expired-while-away".to_owned();
+    assert_eq!(after("n1"), [(known, Some(Cause::CleanerOvertookReplica))]);
+    assert_eq!(after("n2"), [("lane.revived-key.compacted".to_owned(), None)]);
+}
+
+#[test]
 fn undated_deletion_needs_the_power_loss_of_the_node_that_logged_it() {
     let defaults = json!({"cleanup.policy": "delete", "retention.ms": "60000", "log.flush.interval.messages": "1"});
     for (node, expected) in

@@ -9,6 +9,7 @@
 //! | rule | avoids, in `docs/findings/` |
 //! |---|---|
 //! | `DeleteRecords` and retention remove only records from long before any outage | `deleted-divergence` |
+//! | no tombstone or marker expires | `missed-tombstone` |
 //! | lookups use a topic that has one segment and loses no record | `empty-timestamp-lookup`, `lost-timestamp` |
 //! | only a topic with `min.insync.replicas=1` and no compaction moves, and no move replaces another | `empty-elr-member`, `compacted-epoch-start`, `replaced-reassignment` |
 //! | a recreated topic has no configs, and `min.insync.replicas` never changes | `inherited-topic-configs`, `erased-elr` |
@@ -75,7 +76,7 @@ const COMPACTION: &[ConfigChoices] =
 /// The configs that decide what a log keeps, and how it stores that.
 const POLICIES: &[ConfigChoices] = &[
     ("cleanup.policy", &["compact", "compact", "compact,delete", "delete"]),
-    ("delete.retention.ms", &["1000"]),
+    ("delete.retention.ms", &["3600000"]),
     ("flush.messages", &["1"]),
     ("max.compaction.lag.ms", &["1000"]),
     ("message.timestamp.type", &["LogAppendTime", "CreateTime"]),

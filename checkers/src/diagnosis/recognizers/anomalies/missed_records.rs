@@ -8,6 +8,16 @@ use crate::diagnosis::finding::{Conclusion, duration};
 use crate::model::compaction::tombstone_retention_ms;
 
 impl Symptom<'_> {
+    /// Matches if a replica of a lane's compacted topic may have been out of sync since the write,
+    /// which is older than `delete.retention.ms`.
+    pub(super) fn missed_in_lane(&self) -> Option<Conclusion> {
+        let lane = self.lane()?;
+        let text = "a replica was out of sync, and missed a tombstone or a marker that the others \
+                    compacted away after delete.retention.ms";
+        (lane.replicas.has_had_outage && lane.record.may_outlive_tombstones)
+            .then(|| inferred(Cause::CleanerOvertookReplica, text))
+    }
+
     /// Matches if the wrongly served record is on the disk of a replica, and not on all. That replica
     /// has stopped replicating after it for `delete.retention.ms`, during a fault, and lacks the
     /// offset at which it stopped.

@@ -69,6 +69,9 @@ const OF_EARLY_MARKER: &[R] = &[
     R::UncommittedRecord,
     R::WrongOffset,
 ];
+/// The rules that it breaks if a replica has missed a tombstone or a marker.
+const OF_EXPIRED_RECORD: &[R] =
+    &[R::HangingTransaction, R::HiddenRecord, R::RevivedKey, R::UncommittedRecord];
 
 /// Each recognizer with the anomalies and the rules of lanes that it can explain. The first match
 /// counts. A cause needs a signature in `causes/table.rs` for each such rule.
@@ -143,6 +146,7 @@ const RECOGNIZERS: &[(&[A], &[R], Recognizer)] = &[
     (&[], &[R::ForgottenProducer, R::RejectedSequence, R::UncommittedRecord], |it| {
         it.deleted_producer_snapshot()
     }),
+    (&[], OF_EXPIRED_RECORD, |it| it.missed_in_lane()),
     // A late request is common, and explains less than the other causes of these rules.
     (&[], OF_EARLY_MARKER, |it| it.end_txn_delayed_by_lane()),
     (&[], &[R::CoordinatorError], |it| it.upgrade_after_topic_shrank()),
