@@ -80,6 +80,17 @@ impl Fixture {
         self.read_at(&(0..).zip(values.iter().copied()).collect::<Vec<_>>())
     }
 
+    /// Like [`Self::read`], after a seek that shows that the consumer has skipped nothing.
+    pub(crate) fn read_from_start(&mut self, values: &[i64]) -> &mut Self {
+        // The process that `read_at` chooses, two events later.
+        let process = 1002 + self.events.len();
+        for kind in ["invoke", "ok"] {
+            self.push(process, kind, "assign", json!(["t-0"]));
+            self.events.last_mut().unwrap()["seek-to-beginning"] = json!(true);
+        }
+        self.read(values)
+    }
+
     /// Reads (offset, value) pairs from the beginning.
     pub(crate) fn read_at(&mut self, records: &[(i64, i64)]) -> &mut Self {
         let process = 1000 + self.events.len();

@@ -50,7 +50,7 @@ fn record_that_only_some_members_have_is_blamed_on_the_one_that_did_not_truncate
         .lose_tail("n2", 1)
         .leader(1, 3, 3, &[1])
         .with("epochs", json!([[0, 0], [2, 2], [3, 3]]));
-    let found = fixture.send(3, 23).read(&[10, 11, 22, 23]).diagnoses();
+    let found = fixture.send(3, 23).read_from_start(&[10, 11, 22, 23]).diagnoses();
     let vanished = found.iter().find(|it| it.anomaly == "read-uncommitted-hw");
     assert_eq!(vanished.map(|it| &*it.cause), Some("follower.not-truncated"), "{found:#?}");
 }

@@ -34,6 +34,8 @@ const TRUTH: &[(&str, &str, &str)] = &[
     ("kafka-hw-skips-silent-follower", "leader.hw-passed-member", "n2"),
     ("kafka-hw-trusts-pending-shrink", "leader.hw-passed-member", "n2"),
     ("kafka-joins-isr-before-epoch-start", "isr.joined-without-records", "n2"),
+    ("kafka-last-leader-beats-elr", "election.outside-isr", "n4"),
+    ("kafka-unclean-shutdown-ignored", "elr.crashed-member-kept", "n4"),
     ("kafka-moved-away-and-back", "elr.reassigned-replica-elected", ""),
     ("kafka-moved-log-erases-elr", "elr.erased-by-log-dir-move", "n4"),
     ("unclean-without-decisions", "unclean-election", ""),
