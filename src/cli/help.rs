@@ -70,9 +70,10 @@ Examples:
     highwater test --swarm --seed 7 --print-plan";
 
 /// The options whose defaults depend on something else, as their help explains.
-const DERIVED_DEFAULTS: [&str; 11] = [
+const DERIVED_DEFAULTS: [&str; 12] = [
     "brokers",
     "system-config",
+    "topic-config",
     "replication-factor",
     "producers",
     "warm-up",
