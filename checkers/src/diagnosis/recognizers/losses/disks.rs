@@ -12,14 +12,15 @@ use crate::diagnosis::recognizers::replication::crashes::SurvivableCrash;
 use crate::diagnosis::recognizers::replication::elections::{may_be_unclean, precedes_disk};
 
 /// Returns false if the timeline shows that the records survived or never reached the new leader,
-/// if an unclean election would explain their loss as well, or if the cluster had to survive the fault.
+/// if an unclean election would explain their loss as well, or if the cluster may have had to
+/// survive the fault.
 fn is_left_to_disk(case: &Case) -> bool {
     match &case.course {
         Course::Kept => false,
+        _ if SurvivableCrash::of(case).is_some() => false,
         Course::Dropped(dropped) => {
             !may_be_unclean(case, dropped)
                 && !precedes_disk(case)
-                && SurvivableCrash::of(case, dropped).is_none()
                 && (dropped.by.decided.is_some() || needed_no_join(case, dropped))
         }
         Course::Unknown => case.probes.is_empty() || case.allows_unclean_election() != Some(true),

@@ -20,24 +20,29 @@ pub(in crate::diagnosis) struct SurvivableCrash<'a> {
 }
 
 impl<'a> SurvivableCrash<'a> {
-    pub(in crate::diagnosis) fn of(case: &'a Case<'a>, dropped: &Dropped<'_>) -> Option<Self> {
-        let Case { history, failover, .. } = case;
-        let node = failover.new_leader.as_deref()?;
-        let has_elr = match dropped.by.decided {
+    /// Returns `None` only if the evidence rules it out. Samples do not show that the feature is off,
+    /// and can miss a member, so without the controller's record every replica may be one.
+    pub(in crate::diagnosis) fn of(case: &'a Case<'a>) -> Option<Self> {
+        let Case { history, failover, probes, .. } = case;
+        let node = failover.new_leader.as_deref();
+        let decided = case.dropped().and_then(|it| it.by.decided);
+        let may_have_elr = match decided {
             Some((before, _)) => before.configs.has_elr,
-            None => {
-                case.probes.iter().any(|it| it.state.elr.as_ref().is_some_and(|it| !it.is_empty()))
-            }
+            None => probes.iter().any(|it| it.state.elr.is_some()),
         };
         let is_power_loss = |it: &Fault| it.has_any(&[Effect::UnsyncedDataLoss]);
-        let fault = case.faults_on(Some(node), DISK_DAMAGE).last().filter(|_| has_elr)?;
-        case.faults_on(Some(node), DISK_DAMAGE).all(is_power_loss).then_some(())?;
+        let fault = case.faults_on(node, DISK_DAMAGE).last().filter(|_| may_have_elr)?;
+        case.faults_on(node, DISK_DAMAGE).all(is_power_loss).then_some(())?;
         let is_intact = |other: &String| {
             let mut crashes =
                 case.faults_on(None, &[Effect::Crash]).chain(case.faults_on(None, DISK_DAMAGE));
-            other != node && !crashes.any(|it| it.affects(Some(other)))
+            Some(&**other) != node && !crashes.any(|it| it.affects(Some(other)))
         };
-        let members = failover.isr.iter().flatten().chain(&failover.elr);
+        let are_members_known = decided.is_some()
+            || case.dropped().is_some_and(|it| it.changes_since_sample() == Some(1));
+        let unseen = probes.iter().filter(|_| !are_members_known);
+        let unseen = unseen.flat_map(|it| it.state.isr.iter().chain([&it.id]));
+        let members = failover.isr.iter().flatten().chain(&failover.elr).chain(unseen);
         let intact = members.map(|id| history.brokers.name(*id)).find(is_intact)?;
         Some(Self { fault, intact })
     }

@@ -208,7 +208,7 @@ fn of_member(case: &Case, dropped: &Dropped<'_>, exposure: &Exposure<'_>) -> Opt
     let has_rejoined =
         decided.as_ref().is_some_and(|it| it.cause == Some(Cause::IsrJoinedWithoutRecords));
     let is_open = decided.as_ref().is_none_or(|it| it.cause == Some(Cause::IsrMemberLackedRecords));
-    let crash = SurvivableCrash::of(case, dropped).filter(|_| is_open);
+    let crash = SurvivableCrash::of(case).filter(|_| is_open);
     if let Some(conclusion) = crash.and_then(|it| it.kept_member(case, dropped)) {
         return Some(conclusion);
     }
