@@ -86,8 +86,6 @@ pub(crate) struct RecordFacts {
     pub(crate) written_ns: u64,
     /// True if the record was only in the remote store.
     pub(crate) is_remote: bool,
-    /// True if a later tombstone or marker may have expired.
-    pub(crate) may_outlive_tombstones: bool,
     /// Set if two records were seen at its offset, and the earlier one was not acknowledged. The
     /// value is what may have removed the later one.
     pub(crate) divergence: Option<Removal>,
@@ -101,6 +99,8 @@ pub(crate) struct Replicas {
     pub(crate) has_moved: bool,
     /// True if one may have been added, or have fallen behind, since the record's write.
     pub(crate) has_had_outage: bool,
+    /// True if one such outage may have lasted for `delete.retention.ms`.
+    pub(crate) may_have_missed_tombstones: bool,
     /// True if a leader or a coordinator may have moved since the share group's first event.
     pub(crate) may_have_failed_over: bool,
 }

@@ -16,9 +16,6 @@ impl Lane<'_> {
         let recreated = metadata.created_index.filter(|_| metadata.incarnations > 1);
         let divergence =
             log.zip(broken.subject.record).and_then(|(log, it)| log.divergences.get(&it.offset));
-        let age_ms = now.time_ns.saturating_sub(self.since_ns(broken)) / 1_000_000;
-        let has_elapsed =
-            |ms| now.may_have_elapsed(now.wall_ms.saturating_sub_unsigned(age_ms), ms);
         LaneEvidence {
             lane: self.judgment.name.to_owned(),
             rule: broken.rule,
@@ -43,7 +40,6 @@ impl Lane<'_> {
             record: RecordFacts {
                 written_ns: self.written_ns(broken),
                 is_remote: self.is_remote(broken, now),
-                may_outlive_tombstones: metadata.cleanup().tombstone_ms.is_some_and(has_elapsed),
                 divergence: divergence.copied(),
             },
             replicas: self.replicas(broken, now),
@@ -82,10 +78,18 @@ impl Lane<'_> {
     fn replicas(&self, broken: &Broken, now: &Now) -> Replicas {
         let (copies, since_ns) = (self.copies(broken.partition), self.since_ns(broken));
         let outages = self.conditions.outages;
+        let away_ns =
+            copies.iter().filter_map(|it| outages.longest_ns(it, since_ns, now.time_ns)).max();
+        let outlasts = |(ns, ms): (u64, _)| {
+            now.may_have_elapsed(now.wall_ms.saturating_sub_unsigned(ns / 1_000_000), ms)
+        };
         Replicas {
             nodes: copies.iter().flat_map(|it| it.nodes(None)).map(str::to_owned).collect(),
             has_moved: self.has_moved(broken, now),
-            has_had_outage: copies.iter().any(|it| outages.has_outage(it, since_ns, now.time_ns)),
+            has_had_outage: away_ns.is_some(),
+            may_have_missed_tombstones: away_ns
+                .zip(self.metadata.cleanup().tombstone_ms)
+                .is_some_and(outlasts),
             may_have_failed_over: !self.share.is_calm(None, &self.metadata, self.conditions, now),
         }
     }

@@ -42,11 +42,30 @@ fn revived_value_is_blamed_on_the_cleaner_only_if_a_replica_was_away() {
     let after = |node| {
         let step = |outcome| json!({"id": 1, "phase": "done", "nodes": [node], "outcome": outcome});
         let restart = json!([{"kill": step("installed")}, {"start": step("healed")}]);
-        causes(&json!([presets::deleted_key(), restart, read(&[1, 0]), read(&[1, 0])]))
+        causes(&json!([presets::deleted_key("0"), restart, read(&[1, 0]), read(&[1, 0])]))
     };
     let known = "lane.revived-key.expired-while-away".to_owned();
     assert_eq!(after("n1"), [(known, Some(Cause::CleanerOvertookReplica))]);
     assert_eq!(after("n2"), [("lane.revived-key.compacted".to_owned(), None)]);
+}
+
+#[test]
+fn revived_value_is_blamed_on_the_cleaner_only_if_the_outage_outlasted_the_tombstone() {
+    for (away_s, cause) in [(70, Some(Cause::CleanerOvertookReplica)), (1, None)] {
+        let step = |outcome| json!({"id": 1, "phase": "done", "nodes": ["n1"], "outcome": outcome});
+        let found = causes(&json!([
+            presets::deleted_key("60000"),
+            {"kill": step("installed")},
+            sleep(away_s),
+            {"start": step("healed")},
+            {"recovery": {}},
+            sleep(70),
+            read(&[1, 0]),
+            read(&[1, 0]),
+        ]));
+        let revived = found.iter().find(|it| it.0.starts_with("lane.revived-key"));
+        assert_eq!(revived.map(|it| it.1), Some(cause), "{away_s} s: {found:?}");
+    }
 }
 
 #[test]

@@ -12,9 +12,9 @@ use crate::lanes::LaneSignature;
 use crate::verdict::Verdict;
 
 /// A compacted log with a value at offset 0, and the tombstone of its key at offset 1.
-pub(super) fn deleted_key() -> Json {
+pub(super) fn deleted_key(retention_ms: &str) -> Json {
     let tombstone = with(produce(2, at(1)), "/request/produce/records/0/bytes", ());
-    let configs = [("cleanup.policy", "compact"), ("delete.retention.ms", "0")];
+    let configs = [("cleanup.policy", "compact"), ("delete.retention.ms", retention_ms)];
     json!([configs.map(|(name, value)| configure(name, value, DONE)), produce(1, at(0)), tombstone])
 }
 
@@ -67,9 +67,11 @@ pub(super) fn cases() -> Vec<Case> {
         }),
         // The cleaner may have run between two fetches of the first read.
         case(Rule::RevivedKey, ([1, 0], [0, 0]), |it| {
-            json!([deleted_key(), read(&[1, 0]), read(&it)])
+            json!([deleted_key("0"), read(&[1, 0]), read(&it)])
         }),
-        case(Rule::RevivedKey, ([1, 0], [1, 2]), |it| json!([deleted_key(), read(&it), read(&it)])),
+        case(Rule::RevivedKey, ([1, 0], [1, 2]), |it| {
+            json!([deleted_key("0"), read(&it), read(&it)])
+        }),
         case(Rule::WrongReplicas, (json!([2, 3]), json!([2])), added),
         case(Rule::WrongReplicas, (json!([2, 2]), json!([2])), added),
         case(Rule::AlteredRebalance, (1, 0), |it| json!([join(1, "t"), sync(it)])),
@@ -89,7 +91,14 @@ pub(super) fn cases() -> Vec<Case> {
 #[test]
 fn tombstone_may_be_gone_if_a_committed_transaction_has_superseded_it() {
     let after = |commit, ids: &[u32]| {
-        rules(&json!([deleted_key(), init(0), in_txn(3), end(commit, DONE), read(ids), read(ids)]))
+        rules(&json!([
+            deleted_key("0"),
+            init(0),
+            in_txn(3),
+            end(commit, DONE),
+            read(ids),
+            read(ids)
+        ]))
     };
     assert_eq!(after(true, &[1, 0, 3]), []);
     assert_eq!(after(false, &[1, 0, 0]), [Rule::RevivedKey]);
@@ -115,7 +124,7 @@ fn retry_of_a_tombstone_or_its_value_can_supersede_it_only_beyond_the_read() {
     for retry in [tombstone, produce(1, LOST)] {
         let up_to = |high_watermark: i64| {
             let read = with(read(&[1, 0]), "/high_watermark", high_watermark);
-            rules(&json!([deleted_key(), retry, read, read])).contains(&Rule::RevivedKey)
+            rules(&json!([deleted_key("0"), retry, read, read])).contains(&Rule::RevivedKey)
         };
         assert_eq!([2, 3].map(up_to), [true, false], "{retry}");
     }

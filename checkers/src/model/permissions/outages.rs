@@ -353,9 +353,20 @@ impl<'a> Outages<'a> {
         Arc::new(draft.since(requested.index, requested.time_ns).until(until_ns))
     }
 
-    /// Returns true if any replica may have been out of sync during the inclusive interval.
-    pub(crate) fn has_outage(&self, copies: &Copies, from_ns: u64, to_ns: u64) -> bool {
-        !self.during(copies, from_ns, to_ns).is_empty()
+    /// Returns how long a replica may have stayed out of sync within the inclusive interval, or
+    /// `None` if all were in sync.
+    pub(crate) fn longest_ns(&self, copies: &Copies, from_ns: u64, to_ns: u64) -> Option<u64> {
+        let mut outages = self.during(copies, from_ns, to_ns);
+        outages.sort_by_key(|it| it.from_ns);
+        let (mut since_ns, mut until_ns) = (from_ns, from_ns);
+        let lengths = outages.iter().map(|it| {
+            if it.from_ns > until_ns {
+                since_ns = it.from_ns;
+            }
+            until_ns = until_ns.max(it.until_ns.min(to_ns));
+            until_ns.saturating_sub(since_ns)
+        });
+        lengths.max()
     }
 }
 

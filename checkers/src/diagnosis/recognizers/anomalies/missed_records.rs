@@ -8,13 +8,14 @@ use crate::diagnosis::finding::{Conclusion, duration};
 use crate::model::compaction::tombstone_retention_ms;
 
 impl Symptom<'_> {
-    /// Matches if a replica of a lane's compacted topic may have been out of sync since the write,
-    /// which is older than `delete.retention.ms`.
+    /// Matches if a replica of a lane's compacted topic may have been out of sync for
+    /// `delete.retention.ms` since the write.
     pub(super) fn missed_in_lane(&self) -> Option<Conclusion> {
         let lane = self.lane()?;
         let text = "a replica was out of sync, and missed a tombstone or a marker that the others \
                     compacted away after delete.retention.ms";
-        (lane.replicas.has_had_outage && lane.record.may_outlive_tombstones)
+        lane.replicas
+            .may_have_missed_tombstones
             .then(|| inferred(Cause::CleanerOvertookReplica, text))
     }
 
