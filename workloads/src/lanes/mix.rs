@@ -30,7 +30,8 @@ pub fn mix_lanes(seed: u64, time_limit_ms: u64) -> Vec<LanePlan> {
 /// several requests, and so could combine two incarnations of another.
 pub fn lasting_mix_topics(seed: u64) -> Vec<String> {
     let mut lanes = mix_lanes(seed, MAX_PHASES * PHASE_MS);
-    lanes.retain(|lane| !lane.phases.iter().flatten().any(|step| matches!(step, Step::Delete)));
+    let is_creation = |step: &&Step| matches!(step, Step::Create { .. });
+    lanes.retain(|lane| lane.phases.iter().flatten().filter(is_creation).count() == 1);
     lanes.iter().map(|lane| Names::of(lane).topic).collect()
 }
 
@@ -70,5 +71,18 @@ impl Clients for MixClients {
 
     async fn read_back(&mut self, timeout: Duration) {
         self.0.read_back(timeout).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_recreated_topic_does_not_last() {
+        let lasting = lasting_mix_topics(1);
+        let mut others = mix_lanes(1, PHASE_MS);
+        others.retain(|lane| !lasting.contains(&Names::of(lane).topic));
+        assert_eq!(others.iter().map(|lane| &*lane.name).collect::<Vec<_>>(), ["mix-recreated"]);
     }
 }
