@@ -22,6 +22,9 @@ use crate::program::condition::Condition::{Fenced, Intercepted, IsrHas, LeaderIs
 use crate::program::step::Action;
 use crate::steps::NodeFault::{Kill, Stop};
 
+/// The time that separates a sample from what follows it.
+const SAMPLED_MS: u64 = 250;
+
 /// Returns false if a run cannot reach the state, or survive the event.
 pub(super) fn applies(Combination { state, event }: Combination, config: &EpisodeConfig) -> bool {
     let is_reachable = match state {
@@ -71,8 +74,17 @@ pub(super) fn build(it: &mut Steered<'_>, Combination { state, event }: Combinat
         it.pause_transactions();
     }
     it.settle();
+    if event == PartitionEvent::Election && !is_diverged(state) {
+        // A new order begins a partition epoch, which would end a pending change of the ISR.
+        prefer_successor(it, state, &Scene::of_f(None, Vec::new()));
+    }
     let mut scene = enter(it, state);
-    it.probe();
+    // A stall shows only in two samples. The controller's record dates the event, and a change
+    // before it, only to the interval in which it was polled.
+    for _ in 0..2 {
+        it.probe();
+        it.sleep(SAMPLED_MS);
+    }
     cause(it, state, event, &mut scene);
     it.sleep(RETRY_MS);
     it.probe();
@@ -180,6 +192,19 @@ fn far_diverged(it: &mut Steered<'_>) -> Scene {
     Scene { leader: "G", follower: "F", others: "L", fence: None, faults: vec![stall] }
 }
 
+/// Returns true if elections lead into `state`. They depend on the original order of the replicas.
+const fn is_diverged(state: FollowerState) -> bool {
+    matches!(state, FollowerState::Diverged | FollowerState::FarDiverged)
+}
+
+/// Makes the follower the preferred leader if it is in the ISR, and otherwise another replica.
+fn prefer_successor(it: &mut Steered<'_>, state: FollowerState, scene: &Scene) {
+    let Scene { leader, follower, others, .. } = *scene;
+    let is_member = matches!(state, FollowerState::Behind | FollowerState::Leaving);
+    let (first, last) = if is_member { (follower, others) } else { (others, follower) };
+    it.reassign((first, (last, leader)));
+}
+
 fn cause(it: &mut Steered<'_>, state: FollowerState, event: PartitionEvent, scene: &mut Scene) {
     let Scene { leader, follower, others, .. } = *scene;
     match event {
@@ -187,9 +212,9 @@ fn cause(it: &mut Steered<'_>, state: FollowerState, event: PartitionEvent, scen
         PartitionEvent::LeaderShutdown => scene.faults.push(it.inject(&on(Stop, leader))),
         PartitionEvent::LeaderFenced => scene.faults.push(it.fence(leader)),
         PartitionEvent::Election => {
-            let is_member = matches!(state, FollowerState::Behind | FollowerState::Leaving);
-            let (first, last) = if is_member { (follower, others) } else { (others, follower) };
-            it.reassign((first, (last, leader)));
+            if is_diverged(state) {
+                prefer_successor(it, state, scene);
+            }
             it.base.then_attempt(Action::Elect(it.focus.partition.clone()));
         }
         PartitionEvent::Reassignment => {
