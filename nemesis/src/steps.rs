@@ -133,6 +133,11 @@ pub(crate) fn remove_directory(nodes: Vec<Selector>, key: Key) -> FaultStep {
     corrupt(nodes, key, Corruption::MissingDirectory, "remove-directory")
 }
 
+/// Returns the step that removes the segment at `position` of a partition's log from stopped `nodes`.
+pub(crate) fn remove_segment(nodes: Vec<Selector>, key: Key, position: usize) -> FaultStep {
+    corrupt(nodes, key, Corruption::MissingSegment(position), &format!("remove-segment {position}"))
+}
+
 /// Returns the step that cuts `bytes` off the end of a partition's log on stopped `nodes`.
 pub(crate) fn cut_tail(nodes: Vec<Selector>, key: Key, bytes: u64) -> FaultStep {
     let corruption = Corruption::CutTail(bytes);

@@ -65,9 +65,10 @@ fn corruption(how: &str) -> Result<Corruption, String> {
         ("zero-sector", "") => Ok(Corruption::ZeroedSector),
         ("empty-epochs", "") => Ok(Corruption::EmptyEpochs),
         ("truncate", _) => number.parse().map(Corruption::CutTail).map_err(|_| invalid()),
+        ("remove-segment", _) => number.parse().map(Corruption::MissingSegment).map_err(|_| invalid()),
         ("stale-epochs", _) => number.parse().map(Corruption::StaleEpochs).map_err(|_| invalid()),
         ("set-hw", _) => number.parse().map(Corruption::SetHighWatermark).map_err(|_| invalid()),
-        _ => Err("expected flip-bit, empty-segment, remove-directory, zero-sector, empty-epochs, `stale-epochs N`, `truncate BYTES` or `set-hw OFFSET`".into()),
+        _ => Err("expected flip-bit, empty-segment, remove-directory, zero-sector, empty-epochs, `remove-segment N`, `stale-epochs N`, `truncate BYTES` or `set-hw OFFSET`".into()),
     }
 }
 
@@ -95,7 +96,7 @@ impl Fault for Corrupt {
         for node in &self.nodes {
             let applied = cluster.corrupt_replica(*node, &self.key, self.corruption).await;
             let mut kept_below = cluster.kept_below(*node).await;
-            kept_below.retain(|key, _| key == self.key.as_str() && self.corruption.is_of_records());
+            kept_below.retain(|key, _| key == self.key.as_str() && self.corruption.keeps_prefix());
             let evidence = Evidence { kept_below, ..Evidence::default() };
             results.add(node, applied.map(|details| evidence.with_details(details)));
         }

@@ -189,7 +189,8 @@ const DISKS: &[Row] = &[
     (
         &["corrupt t-0 on F by flip-bit"],
         "corrupts a replica on a stopped node; also `truncate 20` (bytes), `empty-segment` (the \
-         last rolled one; only crash recovery checks it), `remove-directory` (the partition's), \
+         last rolled one; only crash recovery checks it), `remove-segment 0` (counted from the \
+         oldest), `remove-directory` (the partition's), \
          `zero-sector` (the first of the last segment), \
          `empty-epochs`, `stale-epochs 1` (drops the newest epoch) and `set-hw 5`. \
          `__cluster_metadata-0` names the metadata log",

@@ -222,7 +222,7 @@ causes! {
     DiskFailed = "disk.failed",
         replay(Replay::Outage(Outage::FailedDisk)),
         remedy("Free or replace the disk, and restart the broker.");
-    /// After a fault on its disk, a replica lacked records in the middle of its log and led.
+    /// After a fault on its disk, a replica lacked records at the start or in the middle of its log, and led.
     RecoveryKeptHole = "recovery.kept-hole";
     /// A power loss emptied a segment that the replica had rolled seconds earlier, and the replica then led.
     LogRolledSegmentNotSynced = "log.rolled-segment-not-synced",

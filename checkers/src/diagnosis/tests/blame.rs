@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::start;
+use super::{cause_of_deletion, start};
 use crate::diagnosis::fixture::Fixture;
 
 impl Fixture {
@@ -53,4 +53,15 @@ fn record_that_only_some_members_have_is_blamed_on_the_one_that_did_not_truncate
     let found = fixture.send(3, 23).read_from_start(&[10, 11, 22, 23]).diagnoses();
     let vanished = found.iter().find(|it| it.anomaly == "read-uncommitted-hw");
     assert_eq!(vanished.map(|it| &*it.cause), Some("follower.not-truncated"), "{found:#?}");
+}
+
+#[test]
+fn log_start_is_blamed_on_recovery_only_if_the_leader_had_lost_exactly_those_records() {
+    let (recovery, other) = ("recovery.kept-hole", "log.start-offset-advanced");
+    for (node, below, cause) in [("n1", 3, recovery), ("n1", 2, other), ("n2", 3, other)] {
+        let mut fixture = start("all", false);
+        fixture.commit(&[1, 2]).fault("spoil", node).with("effects", json!(["replica-corruption"]));
+        fixture.with("evidence", json!({ node: { "removed_below": below } })).heal();
+        assert_eq!(cause_of_deletion(&mut fixture), cause, "{node} below {below}");
+    }
 }

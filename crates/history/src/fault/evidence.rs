@@ -39,6 +39,9 @@ pub struct Evidence {
     /// For each log that was read after the damage, the offset below which its records are intact.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub kept_below: BTreeMap<String, i64>,
+    /// The offset at which a log begins, if the fault has removed its first segment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub removed_below: Option<i64>,
     /// The intercepted file system call. It is a `cluster::Crashed` if the process was killed there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Json>,

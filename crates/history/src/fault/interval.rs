@@ -156,6 +156,11 @@ impl Fault {
             .find_map(|it| it.lost_from.as_ref().unwrap_or(&it.kept_below).get(partition).copied())
     }
 
+    /// Returns the offset at which the log on `node` begins, if the fault has removed its start.
+    pub fn removed_below(&self, node: &str) -> Option<i64> {
+        self.injection.as_ref()?.evidence.get(node)?.removed_below
+    }
+
     /// Returns true if the fault tore the logs of other partitions, and changed nothing else.
     pub fn spares(&self, partition: &str) -> bool {
         self.tears_only(|logs| !logs.contains(&partition))

@@ -16,7 +16,9 @@ use rand_chacha::ChaCha8Rng;
 
 pub(super) use self::mistakes::mistakes;
 #[cfg(test)]
-pub(super) use self::mistakes::{INTERRUPTED_START, REFORMATTED_VOTER, REMOVED_DIRECTORY};
+pub(super) use self::mistakes::{
+    INTERRUPTED_START, REFORMATTED_VOTER, REMOVED_DIRECTORY, REMOVED_SEGMENT,
+};
 use super::{Episode, PowerLoss, Round, RoundConfig, Stage, numbered, recovery, selectors};
 use crate::catalog::FaultKind;
 use crate::generators::episodes::steered::{Aim, announced_episode};

@@ -96,13 +96,16 @@ fn fault_that_destroys_data_affects_one_node_and_never_the_last_in_service() {
 
 #[test]
 fn operator_makes_mistakes_only_if_the_cluster_has_eligible_replicas() {
-    use episodes::{INTERRUPTED_START, REFORMATTED_VOTER, REMOVED_DIRECTORY};
-    for (controllers, aim) in
-        [(1, REMOVED_DIRECTORY), (1, INTERRUPTED_START), (0, REFORMATTED_VOTER)]
-    {
+    use episodes::{INTERRUPTED_START, REFORMATTED_VOTER, REMOVED_DIRECTORY, REMOVED_SEGMENT};
+    for (controllers, aim) in [
+        (1, REMOVED_SEGMENT),
+        (1, REMOVED_DIRECTORY),
+        (1, INTERRUPTED_START),
+        (0, REFORMATTED_VOTER),
+    ] {
         let mut config = config(PowerLoss::None);
         config.controllers.truncate(controllers);
-        assert!(config.aims().contains(&aim) && config.aims().len() == controllers + 1);
+        assert!(config.aims().contains(&aim) && config.aims().len() == 2 * controllers + 1);
         for round in aimed_rounds(&config, Some(aim), 10) {
             assert!(round.episodes().eq([aim.name]));
             assert_eq!(round.program().to_string().parse(), Ok(round.program()));

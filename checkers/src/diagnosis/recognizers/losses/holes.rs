@@ -73,6 +73,28 @@ pub(in crate::diagnosis) fn kept_by_recovery(loss_case: &Case) -> Option<Conclus
     })
 }
 
+/// Matches if a fault removed the lost records from the start of a replica's log, and that replica was
+/// the first to lead without them. Its log start offset makes the others delete them too.
+pub(super) fn kept_without_start(loss_case: &Case) -> Option<Conclusion> {
+    let Case { history, loss, probes, .. } = loss_case;
+    let (_, last) = loss.offsets.filter(|_| loss.reused_by.is_none())?;
+    let mut later = probes.iter().filter(|it| it.state.log_start > last);
+    let (first, led) = (later.clone().next()?, later.find(|it| it.leads)?);
+    let node = history.probed.get(led.node);
+    let is_removed = |fault: &Fault| fault.removed_below(node) == Some(led.state.log_start);
+    let mut faults = loss_case.faults_on(Some(node), &[Effect::ReplicaCorruption]);
+    let fault = faults.find(|it| it.injected().index < first.index && is_removed(it))?;
+    let text = format!(
+        "After the `{}` fault, the log of {node} began at offset {}, without {}. {node} appears to \
+         have joined the ISR without fetching them, and then led the partition.",
+        fault.name,
+        led.state.log_start,
+        loss_case.records(),
+    );
+    let conclusion = Conclusion::new(Cause::RecoveryKeptHole, Basis::Inferred, text);
+    Some(conclusion.citing([fault.injected().index, led.index]))
+}
+
 /// Returns a sample that shows the replica beyond its hole, which includes `offset`, so long before the power
 /// loss `fault` that the segments of the hole should have been synced.
 fn long_rolled<'a>(

@@ -20,7 +20,7 @@ use self::delayed_metadata::{delayed_expansion, unseen_min_isr};
 use self::deletions::log_start_advanced;
 use self::disks::{damaged_log, damaged_metadata_log, disk_lost_records, truncated_by_recovery};
 use self::emptied_logs::truncated_when_empty;
-use self::holes::kept_by_recovery;
+use self::holes::{kept_by_recovery, kept_without_start};
 use self::logged_elections::{elected_from_elr, elected_from_isr, elected_outside_isr};
 use self::reassignments::elected_after_removal;
 use super::anomalies::client::early_ack;
@@ -57,6 +57,7 @@ type Rule = fn(&Case) -> Option<Conclusion>;
 /// than the rule of replication that it breaks, and so comes first.
 const RULES: &[(Rule, Mechanism)] = &[
     (hidden_records, Mechanism::Skipped),
+    (kept_without_start, Mechanism::Deleted),
     (log_start_advanced, Mechanism::Deleted),
     (kept_by_recovery, Mechanism::Hole),
     (truncated_when_empty, Mechanism::Truncated),

@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use history::Key;
+use history::fault::Evidence;
 use serde_json::{Value, json};
 
 use crate::faults::storage::on_disk::{EPOCHS, HIGH_WATERMARKS, segments};
@@ -26,6 +27,8 @@ pub enum Corruption {
     SetHighWatermark(i64),
     /// Empties the segment before the active one, as a power loss before its fsync can.
     EmptySegment,
+    /// Removes the segment at this position from the oldest, with its indexes.
+    MissingSegment(usize),
     /// Removes the partition's directory, and leaves the rest of the log directory as it is.
     MissingDirectory,
     /// Overwrites the first 512 bytes of the last segment that has records with zeros.
@@ -33,9 +36,16 @@ pub enum Corruption {
 }
 
 impl Corruption {
-    /// Returns false for a wrong checkpoint, which can make a replica truncate intact records.
-    pub const fn is_of_records(self) -> bool {
-        !matches!(self, Self::EmptyEpochs | Self::StaleEpochs(_) | Self::SetHighWatermark(_))
+    /// Returns true if the replica must keep the records up to the first gap in its files. A wrong
+    /// checkpoint can make it truncate intact ones, and a missing first segment leaves no gap.
+    pub const fn keeps_prefix(self) -> bool {
+        !matches!(
+            self,
+            Self::EmptyEpochs
+                | Self::StaleEpochs(_)
+                | Self::SetHighWatermark(_)
+                | Self::MissingSegment(0)
+        )
     }
 
     /// Corrupts the replica of partition `key` on `node`, which must be stopped. Returns a
@@ -81,6 +91,7 @@ impl Corruption {
             }
             Self::SetHighWatermark(offset) => set_high_watermark(node, key, offset),
             Self::EmptySegment => empty_segment(&dir),
+            Self::MissingSegment(position) => remove_segment(&dir, position),
             Self::MissingDirectory => remove_directory(&dir),
             Self::ZeroedSector => zero_sector(&dir),
         }
@@ -99,6 +110,25 @@ fn empty_segment(dir: &Path) -> io::Result<Value> {
     }
     OpenOptions::new().write(true).open(path)?.set_len(0)?;
     Ok(json!({ "base_offset": base, "end_offset": end, "bytes_before": length }))
+}
+
+fn remove_segment(dir: &Path, position: usize) -> io::Result<Value> {
+    let segments = segments(dir)?;
+    let (base, log) = segments.get(position).ok_or_else(|| {
+        let (dir, count) = (dir.display(), segments.len());
+        io::Error::other(format!(
+            "{dir} has no segment {position}, but only {count} in all; lower segment.ms"
+        ))
+    })?;
+    // A producer snapshot has the same name, but describes the records before the segment.
+    for path in ["log", "index", "timeindex", "txnindex"].map(|it| log.with_extension(it)) {
+        if path.exists() {
+            fs::remove_file(path)?;
+        }
+    }
+    let end = segments.get(position + 1).map(|it| it.0);
+    let evidence = Evidence { removed_below: end.filter(|_| position == 0), ..Evidence::default() };
+    Ok(evidence.with_details(json!({ "base_offset": base, "end_offset": end })))
 }
 
 fn zero_sector(dir: &Path) -> io::Result<Value> {
@@ -181,6 +211,21 @@ mod tests {
         assert_eq!(empty_segment(dir.path()).unwrap(), evidence);
         assert_eq!(paths.map(|path| fs::read(path).unwrap().len()), [2, 0, 2]);
         assert!(empty_segment(dir.path()).is_err(), "nothing is left to remove");
+    }
+
+    #[test]
+    fn segment_is_removed_with_its_indexes() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = [(0, "log"), (4, "log"), (4, "index"), (4, "snapshot"), (9, "log")]
+            .map(|(base, extension)| dir.path().join(format!("{base:020}.{extension}")));
+        for path in &paths {
+            fs::write(path, b"ab").unwrap();
+        }
+        let evidence = json!({ "base_offset": 4, "end_offset": 9 });
+        assert_eq!(remove_segment(dir.path(), 1).unwrap(), evidence);
+        assert_eq!(paths.map(|it| it.exists()), [true, false, false, true, true]);
+        assert!(remove_segment(dir.path(), 2).unwrap_err().to_string().contains("only 2 in all"));
+        assert_eq!(remove_segment(dir.path(), 0).unwrap()["removed_below"], 9);
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! The episodes in which an operator makes a mistake that the cluster must survive.
 //!
-//! One node loses data while the others are out of service. None of those crashes, so each committed
+//! One node loses data, in most of them while the others are out of service. None of those crashes, so each committed
 //! record keeps an intact replica that is eligible to lead.
 
 use std::slice;
+use std::time::Duration;
 
 use cluster::NodeName;
 use cluster::relay::{ClientAction, Message, Side};
+use history::Key;
 use history::lane::CriticalMoment;
 use history::risky_state::RiskyState as S;
 use rand::RngExt as _;
@@ -17,20 +19,24 @@ use super::{Active, Builder, Outage, REPLICAS, Recipe};
 use crate::catalog::FaultKind;
 use crate::generators::episodes::steered::Aim;
 use crate::program::condition::Condition;
-use crate::program::step::Action;
+use crate::program::step::{Acks, Action};
 use crate::selector::Selector::Controllers;
 use crate::steps::NodeFault::{self, Kill, ReformatController, ReplaceDisk, Stop};
-use crate::steps::{InterceptArgs, intercept, remove_directory};
+use crate::steps::{InterceptArgs, intercept, remove_directory, remove_segment};
 
 const OF_MAINTENANCE: &[S] = &[S::ControlledShutdown, S::BelowMinIsr, S::ElectedAfterRestart];
 pub(in super::super) const REMOVED_DIRECTORY: Aim =
     aim("directory removed during maintenance", OF_MAINTENANCE);
+pub(in super::super) const REMOVED_SEGMENT: Aim =
+    aim("segment removed from a stopped broker", &[S::ElectedAfterRestart]);
 pub(in super::super) const INTERRUPTED_START: Aim =
     aim("start interrupted during maintenance", OF_MAINTENANCE);
 pub(in super::super) const REFORMATTED_VOTER: Aim =
     aim("voter reformatted while another lags", &[S::ControllerFailover]);
 /// The probability that a draw takes the order in which the controller has the hardest choice.
 const HARDEST_ORDER: f64 = 0.8;
+/// The number of oldest segments of which one is removed.
+const OLD_SEGMENTS: usize = 2;
 
 const fn aim(name: &'static str, risky_states: &'static [S]) -> Aim {
     Aim { name, risky_states, is_in_default_run: false }
@@ -42,7 +48,8 @@ pub(in super::super) fn mistakes<'a>(config: &RoundConfig) -> Vec<(Aim, Recipe<'
     let has = |fault| config.has_eligible_replicas && config.faults.contains(&fault);
     let is_combined = config.controllers.is_empty();
     let can_maintain = !is_combined && [K::CORRUPT, K::REPLACE_DISK].into_iter().all(has);
-    let all: [(bool, Aim, Recipe<'a>); 3] = [
+    let all: [(bool, Aim, Recipe<'a>); 4] = [
+        (can_maintain, REMOVED_SEGMENT, Builder::removed_segment),
         (can_maintain, REMOVED_DIRECTORY, Builder::removed_directory),
         (can_maintain && has(K::INTERCEPT), INTERRUPTED_START, Builder::start_after_loss),
         (is_combined && has(K::REFORMAT_CONTROLLER), REFORMATTED_VOTER, Builder::reformatted_voter),
@@ -55,6 +62,54 @@ impl Builder<'_> {
     fn removed_directory(&mut self) -> String {
         self.maintenance(Stop, |_, _| {});
         REMOVED_DIRECTORY.name.to_owned()
+    }
+
+    /// Removes an early segment from a stopped broker, which then becomes the leader. Its log still
+    /// ends where the others do, so replication alone does not restore the records.
+    fn removed_segment(&mut self) -> String {
+        let config = self.config;
+        let broker = self.pick(&config.brokers);
+        let Some((broker, key)) = broker.and_then(|it| Some((it, self.preferring(it)?))) else {
+            return String::new();
+        };
+        self.roll_segments(&key);
+        let ending = self.pick(&[Stop, Kill]).unwrap_or(Stop);
+        let stopped = self.inject_between_phases(Outage::Node(ending), vec![broker]);
+        self.phase_during(&stopped);
+        let (nodes, position) = (selectors(&[broker]), self.rng.random_range(0..OLD_SEGMENTS));
+        let fault = Action::FaultStep(remove_segment(nodes.clone(), key.clone(), position));
+        self.closed(vec![numbered(fault, self.round.next_id())]);
+        self.heal(&[stopped]);
+        let limit = config.recovery_limit / 2;
+        let steps = [
+            Action::Await(Condition::IsrHas(key.clone(), nodes.clone()), limit),
+            Action::Elect(key.clone()),
+            Action::Await(Condition::LeaderIs(key.clone(), nodes), config.session),
+            Action::Read(key),
+        ];
+        self.closed(steps.map(Action::may_fail).into());
+        self.close_episode();
+        REMOVED_SEGMENT.name.to_owned()
+    }
+
+    /// Gives a partition more than [`OLD_SEGMENTS`] segments.
+    fn roll_segments(&mut self, key: &Key) {
+        let roll_after = |ms: &str| Action::Configure(key.clone(), "segment.ms".into(), ms.into());
+        let (acks, limit) = (Acks::All, self.config.session);
+        let mut steps = vec![roll_after("1")];
+        // One write more, because a broker can learn of the config late.
+        for _ in 0..=OLD_SEGMENTS {
+            steps.push(Action::Wait(Duration::from_millis(200)));
+            let key = key.clone();
+            steps.push(Action::Send { count: 1, key, acks, limit, must: false, record_key: None });
+        }
+        steps.push(roll_after("604800000"));
+        self.closed(steps.into_iter().map(Action::may_fail).collect());
+    }
+
+    /// Returns the partition whose preferred leader is `broker`.
+    fn preferring(&self, broker: NodeName) -> Option<Key> {
+        self.config.partitions.get(usize::from(self.index_of(broker)?)).cloned()
     }
 
     /// One of the last two brokers crashes and loses data. The other is started, and stopped again
@@ -102,9 +157,8 @@ impl Builder<'_> {
 
     /// Removes the directory of the partition whose preferred leader is `broker`.
     fn remove_directory(&mut self, broker: NodeName) {
-        let index = self.index_of(broker).map(usize::from);
-        if let Some(key) = index.and_then(|it| self.config.partitions.get(it)) {
-            let fault = Action::FaultStep(remove_directory(selectors(&[broker]), key.clone()));
+        if let Some(key) = self.preferring(broker) {
+            let fault = Action::FaultStep(remove_directory(selectors(&[broker]), key));
             self.closed(vec![numbered(fault, self.round.next_id())]);
         }
     }
