@@ -68,10 +68,9 @@ impl Builder<'_> {
     /// ends where the others do, so replication alone does not restore the records.
     fn removed_segment(&mut self) -> String {
         let config = self.config;
-        let broker = self.pick(&config.brokers);
-        let Some((broker, key)) = broker.and_then(|it| Some((it, self.preferring(it)?))) else {
-            return String::new();
-        };
+        let preferred = config.brokers.iter().filter_map(|it| Some((*it, self.preferring(*it)?)));
+        let preferred: Vec<_> = preferred.collect();
+        let Some((broker, key)) = self.pick(&preferred) else { return String::new() };
         self.roll_segments(&key);
         let ending = self.pick(&[Stop, Kill]).unwrap_or(Stop);
         let stopped = self.inject_between_phases(Outage::Node(ending), vec![broker]);
