@@ -97,12 +97,17 @@ pub(crate) struct Replicas {
     pub(crate) nodes: Vec<String>,
     /// True if one may have moved to another log directory.
     pub(crate) has_moved: bool,
-    /// True if one may have been added, or have fallen behind, since the record's write.
-    pub(crate) has_had_outage: bool,
-    /// True if one such outage may have lasted for `delete.retention.ms`.
-    pub(crate) may_have_missed_tombstones: bool,
+    /// Set if one may have been added, or have fallen behind, since the record's write.
+    pub(crate) outage: Option<OutageLength>,
     /// True if a leader or a coordinator may have moved since the share group's first event.
     pub(crate) may_have_failed_over: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OutageLength {
+    Harmless,
+    /// The topic is compacted, and the outage may have lasted for `delete.retention.ms`.
+    OutlastsTombstones,
 }
 
 /// A delayed request that a broker did not reject.

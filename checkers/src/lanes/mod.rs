@@ -70,7 +70,7 @@ use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::lane_report::LaneReport;
 pub(crate) use broken::{Detail, Fate};
 use conditions::Conditions;
-pub(crate) use evidence::{LaneEvidence, LateRequest, LostRecord, Site};
+pub(crate) use evidence::{LaneEvidence, LateRequest, LostRecord, OutageLength, Site};
 use judgment::Judgment;
 pub(crate) use judgment::Recognize;
 pub(crate) use log::Removal;

@@ -4,8 +4,8 @@ use history::Effect;
 
 use super::broken::{Broken, Detail, Now};
 use super::evidence::{
-    LaneEvidence, LostRecord, RecordFacts, Replicas, ShareState, Site, TopicChanges, TopicConfigs,
-    Transaction,
+    LaneEvidence, LostRecord, OutageLength, RecordFacts, Replicas, ShareState, Site, TopicChanges,
+    TopicConfigs, Transaction,
 };
 use super::lane::Lane;
 use super::rule::Rule;
@@ -80,16 +80,17 @@ impl Lane<'_> {
         let outages = self.conditions.outages;
         let away_ns =
             copies.iter().filter_map(|it| outages.longest_ns(it, since_ns, now.time_ns)).max();
-        let outlasts = |(ns, ms): (u64, _)| {
-            now.may_have_elapsed(now.wall_ms.saturating_sub_unsigned(ns / 1_000_000), ms)
+        let length = |away_ns: u64| {
+            let left_ms = now.wall_ms.saturating_sub_unsigned(away_ns / 1_000_000);
+            match self.metadata.cleanup().tombstone_ms {
+                Some(ms) if now.may_have_elapsed(left_ms, ms) => OutageLength::OutlastsTombstones,
+                _ => OutageLength::Harmless,
+            }
         };
         Replicas {
             nodes: copies.iter().flat_map(|it| it.nodes(None)).map(str::to_owned).collect(),
             has_moved: self.has_moved(broken, now),
-            has_had_outage: away_ns.is_some(),
-            may_have_missed_tombstones: away_ns
-                .zip(self.metadata.cleanup().tombstone_ms)
-                .is_some_and(outlasts),
+            outage: away_ns.map(length),
             may_have_failed_over: !self.share.is_calm(None, &self.metadata, self.conditions, now),
         }
     }

@@ -5,6 +5,7 @@ use history::{Stored, topic_of};
 use super::patterns::{Symptom, inferred};
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::finding::{Conclusion, duration};
+use crate::lanes::OutageLength;
 use crate::model::compaction::tombstone_retention_ms;
 
 impl Symptom<'_> {
@@ -14,8 +15,7 @@ impl Symptom<'_> {
         let lane = self.lane()?;
         let text = "a replica was out of sync, and missed a tombstone or a marker that the others \
                     compacted away after delete.retention.ms";
-        lane.replicas
-            .may_have_missed_tombstones
+        (lane.replicas.outage == Some(OutageLength::OutlastsTombstones))
             .then(|| inferred(Cause::CleanerOvertookReplica, text))
     }
 

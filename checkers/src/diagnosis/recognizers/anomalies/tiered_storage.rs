@@ -10,7 +10,7 @@ impl Symptom<'_> {
     /// out of sync since its write.
     pub(super) fn deleted_producer_snapshot(&self) -> Option<Conclusion> {
         let lane = self.lane()?;
-        let is_rebuilt = lane.replicas.has_moved || lane.replicas.has_had_outage;
+        let is_rebuilt = lane.replicas.has_moved || lane.replicas.outage.is_some();
         let text = "a new replica deleted the producer snapshot that it had restored from the \
                     remote store";
         (is_rebuilt && lane.record.is_remote)
