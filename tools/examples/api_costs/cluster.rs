@@ -35,6 +35,7 @@ pub(crate) enum To {
     Second,
     /// The first node's listener for other brokers.
     Peers,
+    /// A broker would forward the request, and delay the response by 20 ms.
     Controller,
 }
 

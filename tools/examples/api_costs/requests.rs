@@ -107,7 +107,7 @@ impl Cluster {
         });
         let request =
             message!(CreateTopicsRequest { topics: topics.collect(), timeout_ms: TIMEOUT_MS });
-        self.call(To::First, 7, &request, |it| it.topics[0].error_code).await
+        self.call(To::Controller, 7, &request, |it| it.topics[0].error_code).await
     }
 
     pub(crate) async fn configure(&mut self, name: &str, value: i64) -> Fallible {
@@ -119,7 +119,7 @@ impl Cluster {
             configs: vec![config]
         });
         let request = message!(IncrementalAlterConfigsRequest { resources: vec![resource] });
-        self.call(To::First, 1, &request, |it| it.responses[0].error_code).await.map(drop)
+        self.call(To::Controller, 1, &request, |it| it.responses[0].error_code).await.map(drop)
     }
 
     pub(crate) async fn produce(&mut self, to: To, producer: &Producer) -> Fallible {
@@ -147,14 +147,14 @@ impl Cluster {
                 timeout_ms: TIMEOUT_MS,
                 topics: vec![moved]
             });
-            self.call(To::First, 0, &request, |it| it.responses[0].partitions[0].error_code)
+            self.call(To::Controller, 0, &request, |it| it.responses[0].partitions[0].error_code)
                 .await?;
             let elected = message!(TopicPartitions { topic: topic("t"), partitions: vec![0] });
             let request = message!(ElectLeadersRequest {
                 topic_partitions: Some(vec![elected]),
                 timeout_ms: TIMEOUT_MS
             });
-            self.call(To::First, 2, &request, |it| {
+            self.call(To::Controller, 2, &request, |it| {
                 it.replica_election_results[0].partition_result[0].error_code
             })
             .await?;
@@ -183,7 +183,7 @@ impl Cluster {
             salted_password: Bytes::from_static(&[7; 32]),
         });
         let request = message!(AlterUserScramCredentialsRequest { upsertions: vec![upsertion] });
-        self.call(To::First, 0, &request, |it| it.results[0].error_code).await.map(drop)
+        self.call(To::Controller, 0, &request, |it| it.results[0].error_code).await.map(drop)
     }
 
     pub(crate) async fn init_producer(&mut self, name: &str) -> Fallible<Producer> {

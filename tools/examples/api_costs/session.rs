@@ -93,14 +93,14 @@ async fn metadata(cluster: &mut Cluster) -> Fallible {
     let listed =
         message!(ListPartitionReassignmentsTopics { name: topic("t"), partition_indexes: vec![0] });
     let request = message!(m::ListPartitionReassignmentsRequest { topics: Some(vec![listed]) });
-    cluster.call(To::First, 0, &request, |it| it.error_code).await?;
+    cluster.call(To::Controller, 0, &request, |it| it.error_code).await?;
 
     let quorum = message!(TopicData {
         topic_name: topic("__cluster_metadata"),
         partitions: vec![PartitionData::default()]
     });
     let request = message!(m::DescribeQuorumRequest { topics: vec![quorum] });
-    cluster.call(To::First, 1, &request, |it| it.error_code).await?;
+    cluster.call(To::Controller, 1, &request, |it| it.error_code).await?;
 
     let request = message!(m::FindCoordinatorRequest { key: text("g") });
     cluster.call(To::First, 3, &request, |it| it.error_code).await.map(drop)
@@ -112,7 +112,7 @@ async fn configs(cluster: &mut Cluster, number: i64) -> Fallible {
 
     cluster.configure("retention.ms", 1_000_000_000 + number).await?;
     // This replaces all configs, so it has a topic of its own.
-    let scratch = "scratch";
+    let scratch = "idle.scratch";
     cluster.create(&[scratch.to_owned()], &[1]).await?;
     let config =
         message!(AlterableConfig { name: text("retention.ms"), value: Some(text("1000000000")) });
@@ -122,7 +122,7 @@ async fn configs(cluster: &mut Cluster, number: i64) -> Fallible {
         configs: vec![config]
     });
     let request = message!(m::AlterConfigsRequest { resources: vec![resource] });
-    cluster.call(To::First, 2, &request, |it| it.responses[0].error_code).await?;
+    cluster.call(To::Controller, 2, &request, |it| it.responses[0].error_code).await?;
 
     let resource = message!(DescribeConfigsResource {
         resource_type: TOPIC_RESOURCE,
@@ -142,14 +142,14 @@ async fn configs(cluster: &mut Cluster, number: i64) -> Fallible {
     });
     let request =
         message!(m::CreatePartitionsRequest { topics: vec![grown], timeout_ms: TIMEOUT_MS });
-    cluster.call(To::First, 3, &request, |it| it.results[0].error_code).await?;
+    cluster.call(To::Controller, 3, &request, |it| it.results[0].error_code).await?;
     delete(cluster, scratch).await
 }
 
 async fn delete(cluster: &mut Cluster, name: &str) -> Fallible {
     let request =
         message!(m::DeleteTopicsRequest { topic_names: vec![topic(name)], timeout_ms: TIMEOUT_MS });
-    cluster.call(To::First, 5, &request, |it| it.responses[0].error_code).await.map(drop)
+    cluster.call(To::Controller, 5, &request, |it| it.responses[0].error_code).await.map(drop)
 }
 
 async fn security(cluster: &mut Cluster) -> Fallible {
@@ -305,5 +305,5 @@ async fn broker_life(cluster: &mut Cluster, number: i64) -> Fallible {
     delete(cluster, &name).await?;
 
     let request = message!(m::UnregisterBrokerRequest { broker_id: OWN_ID });
-    cluster.call(To::First, 0, &request, |it| it.error_code).await.map(drop)
+    cluster.call(To::Controller, 0, &request, |it| it.error_code).await.map(drop)
 }

@@ -90,7 +90,7 @@ impl State {
     /// Adds an item for each of `numbers`.
     pub(crate) async fn grow(self, cluster: &mut Cluster, numbers: Range<i64>) -> Fallible {
         for number in numbers {
-            let name = format!("idle-{number}");
+            let name = format!("idle_{number}");
             match self {
                 Self::Segments => cluster.produce(To::First, &Producer::PLAIN).await?,
                 Self::Epochs if number % 2 == 0 => cluster.alternate_leaders().await?,

@@ -12,10 +12,17 @@ use crate::clock;
 
 /// Returns tombstones for the offsets that match `is_gone`, also in open transactions. A tombstone
 /// removes every offset of its partition, so one that is not gone, or not replicated yet, prevents it.
-fn deletions(shard: &Shard, is_gone: impl Fn(&TopicPartition, &Committed) -> bool) -> Vec<Change> {
+/// If `topics` are given, only their offsets can match.
+fn deletions(
+    shard: &Shard,
+    topics: Option<&[&str]>,
+    is_gone: impl Fn(&TopicPartition, &Committed) -> bool,
+) -> Vec<Change> {
     let all = || {
         let open = shard.in_transactions.iter().map(|it| (&it.group, &it.partition, &it.committed));
-        shard.offsets.all().chain(open)
+        let named = topics.into_iter().flatten().flat_map(|name| shard.offsets.of_topic(name));
+        let any = topics.is_none().then(|| shard.offsets.all()).into_iter().flatten();
+        named.chain(any).chain(open)
     };
     let gone = all().filter(|(_, topic_partition, it)| is_gone(topic_partition, it));
     let mut gone: BTreeSet<_> = gone.map(|(group, partition, _)| (group, partition)).collect();
@@ -38,7 +45,8 @@ impl Coordinator {
     /// Deletes the committed offsets of the given deleted topics.
     pub(crate) fn topics_deleted(&self, gone: &BTreeMap<TopicId, String>) {
         if !gone.is_empty() {
-            self.forget(|(name, _), committed| match committed.topic {
+            let names: Vec<_> = gone.values().map(String::as_str).collect();
+            self.forget(Some(&names), |(name, _), committed| match committed.topic {
                 Some(id) => gone.contains_key(&id),
                 None => gone.values().any(|gone| gone == name),
             });
@@ -59,7 +67,7 @@ impl Coordinator {
     pub(super) fn delete_offsets_of_deleted_topics(&self, least_age: Duration) {
         let least_age_ms = i64::try_from(least_age.as_millis()).unwrap_or(i64::MAX);
         let before_ms = clock::wall_ms().saturating_sub(least_age_ms);
-        self.forget(|(name, index), committed| {
+        self.forget(None, |(name, index), committed| {
             committed.timestamp_ms <= before_ms
                 && committed.topic.is_some()
                 && committed.topic != self.store.topic_id(name, *index)
@@ -67,12 +75,16 @@ impl Coordinator {
     }
 
     /// Writes tombstones without waiting for the commit. The next sweep retries failed writes.
-    fn forget(&self, is_gone: impl Fn(&TopicPartition, &Committed) -> bool) {
+    fn forget(
+        &self,
+        topics: Option<&[&str]>,
+        is_gone: impl Fn(&TopicPartition, &Committed) -> bool,
+    ) {
         for (partition, shard) in self.lock().iter_mut().filter(|(_, shard)| shard.loaded) {
             if self.settle(*partition, shard).is_err() {
                 continue;
             }
-            let gone = deletions(shard, &is_gone);
+            let gone = deletions(shard, topics, &is_gone);
             if gone.is_empty() {
                 continue;
             }

@@ -53,7 +53,11 @@ impl Change {
 
 /// Committed offsets by group and partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Offsets(BTreeMap<String, BTreeMap<TopicPartition, Committed>>);
+pub(super) struct Offsets {
+    by_group: BTreeMap<String, BTreeMap<TopicPartition, Committed>>,
+    /// The partition and the group of each offset.
+    by_partition: BTreeSet<(TopicPartition, String)>,
+}
 
 impl Offsets {
     /// Applies an offset commit or tombstone, either newly committed or replayed.
@@ -64,38 +68,54 @@ impl Offsets {
         committed: Option<Committed>,
     ) {
         if let Some(committed) = committed {
-            self.0.entry(group).or_default().insert(topic_partition, committed);
-        } else if let Some(known) = self.0.get_mut(&group) {
+            if self.of(&group).is_none_or(|it| !it.contains_key(&topic_partition)) {
+                self.by_partition.insert((topic_partition.clone(), group.clone()));
+            }
+            self.by_group.entry(group).or_default().insert(topic_partition, committed);
+        } else if let Some(known) = self.by_group.get_mut(&group) {
             known.remove(&topic_partition);
             if known.is_empty() {
-                self.0.remove(&group);
+                self.by_group.remove(&group);
             }
+            self.by_partition.remove(&(topic_partition, group));
         }
     }
 
     pub(super) fn of(&self, group: &str) -> Option<&BTreeMap<TopicPartition, Committed>> {
-        self.0.get(group)
+        self.by_group.get(group)
     }
 
     /// Iterates over (group, partition, offset).
     pub(super) fn all(&self) -> impl Iterator<Item = (&String, &TopicPartition, &Committed)> {
         let of = |(group, offsets)| std::iter::repeat(group).zip(offsets);
-        self.0
+        self.by_group
             .iter()
             .flat_map(of)
             .map(|(group, (topic_partition, committed))| (group, topic_partition, committed))
     }
 
+    /// Like [`Self::all`], for the topic `name`.
+    pub(super) fn of_topic<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> impl Iterator<Item = (&'a String, &'a TopicPartition, &'a Committed)> {
+        let later = self.by_partition.range(((name.to_owned(), i32::MIN), String::new())..);
+        let own = later.take_while(move |((topic, _), _)| topic == name);
+        own.filter_map(|(partition, group)| {
+            Some((group, partition, self.of(group)?.get(partition)?))
+        })
+    }
+
     /// Fills in the topic IDs that older record versions lack.
     pub(super) fn complete(&mut self, topic_id: impl Fn(&TopicPartition) -> Option<TopicId>) {
-        for (topic_partition, committed) in self.0.values_mut().flatten() {
+        for (topic_partition, committed) in self.by_group.values_mut().flatten() {
             committed.topic = committed.topic.or_else(|| topic_id(topic_partition));
         }
     }
 
     /// Returns the groups that have committed offsets.
     pub(super) fn groups(&self) -> impl Iterator<Item = &String> {
-        self.0.keys()
+        self.by_group.keys()
     }
 }
 

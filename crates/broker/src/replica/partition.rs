@@ -367,6 +367,9 @@ impl Partition {
     pub(super) fn set_brokers(&self, brokers: Arc<Brokers>) {
         let mut guard = self.lock();
         let state = &mut *guard;
+        if Arc::ptr_eq(&state.brokers, &brokers) {
+            return;
+        }
         state.brokers = brokers;
         // A follower's broker epoch may be stale now (R7).
         state.unpark_followers(self.id, |_, _| true);

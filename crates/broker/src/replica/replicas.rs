@@ -187,28 +187,27 @@ impl Replicas {
         if *is_closed {
             return Changes::default();
         }
-        let (before, brokers) = self.see(metadata);
+        let (before, changed_brokers) = self.see(metadata);
         let (before, image) = (&before.0, &metadata.0);
-        let brokers_changed = brokers.is_some();
-        if let Some(brokers) = brokers {
-            for partition in self.all() {
-                partition.set_brokers(Arc::clone(&brokers));
-            }
-        }
         let mut changes = Vec::new();
         let mut topics = image.topics_changed_since(before);
         // Delete first, because a new topic may reuse a deleted topic's name and directory.
         self.delete_removed_replicas((before, image), &topics, &mut changes);
-        let all_changed = brokers_changed || !before.same_broker_settings(image);
-        if all_changed {
-            topics.extend(image.topics().map(|topic| topic.id));
-        }
+        // The partitions of these topics are updated even if their own metadata is the same.
+        let refreshed: BTreeSet<TopicId> = if before.same_broker_settings(image) {
+            let hosted = changed_brokers.iter().flat_map(|it| image.partitions_on(*it));
+            hosted.map(|(id, _)| id.topic).collect()
+        } else {
+            image.topics().map(|topic| topic.id).collect()
+        };
+        topics.extend(&refreshed);
         let mut updates = Vec::new();
         let existing = topics.iter().filter_map(|id| image.topic(*id));
         // Earlier versions let clients create this topic, but its directory holds the quorum's log.
         for topic in existing.filter(|topic| topic.name != METADATA_LOG) {
             let resource = Resource::Topic(topic.name.clone());
-            let is_configured = !all_changed && before.same_settings(image, &resource);
+            let is_configured =
+                !refreshed.contains(&topic.id) && before.same_settings(image, &resource);
             let known = before.topic(topic.id).filter(|_| is_configured);
             updates.extend(self.updates(image, topic, known));
         }
@@ -235,17 +234,23 @@ impl Replicas {
         Changes { leadership: changes, topics_deleted }
     }
 
-    /// Stores the new image. Returns the previous one, and the broker states if they changed.
-    fn see(&self, metadata: &Arc<Metadata>) -> (Arc<Metadata>, Option<Arc<Brokers>>) {
+    /// Stores the new image. Returns the previous one, and the brokers whose state has changed.
+    fn see(&self, metadata: &Arc<Metadata>) -> (Arc<Metadata>, BTreeSet<NodeId>) {
         let brokers: Brokers =
             metadata.0.brokers().map(|broker| (broker.id, BrokerState::from(broker))).collect();
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let before = std::mem::replace(&mut seen.image, Arc::clone(metadata));
-        let changed = (*seen.brokers != brokers).then(|| Arc::new(brokers));
-        if let Some(changed) = &changed {
-            seen.brokers = Arc::clone(changed);
+        let ids = brokers.keys().chain(seen.brokers.keys()).copied();
+        let changed: BTreeSet<_> =
+            ids.filter(|id| brokers.get(id) != seen.brokers.get(id)).collect();
+        if !changed.is_empty() {
+            seen.brokers = Arc::new(brokers);
         }
         (before, changed)
+    }
+
+    fn brokers(&self) -> Arc<Brokers> {
+        Arc::clone(&self.seen.lock().unwrap_or_else(PoisonError::into_inner).brokers)
     }
 
     /// Returns this node's partitions of `topic` that differ from those of `known`.
@@ -277,6 +282,8 @@ impl Replicas {
         update: &Update<'_>,
     ) -> Option<LeadershipChange> {
         let (me, resource) = (self.context.config.node, Resource::Topic(update.topic.name.clone()));
+        // A partition misses the changes of brokers that have none of its replicas.
+        partition.set_brokers(self.brokers());
         partition.set_settings(update.settings.clone());
         *partition.quotas() = self.throttles.quotas(image, me, &resource, update.id.index);
         let before = partition.progress();
@@ -334,7 +341,6 @@ impl Replicas {
         store: Store,
     ) -> Arc<Partition> {
         let high_watermark = store.checkpointed_high_watermark();
-        let brokers = Arc::clone(&self.seen.lock().unwrap_or_else(PoisonError::into_inner).brokers);
         let partition = Partition::new(
             id,
             Arc::from(&*topic.name),
@@ -344,7 +350,6 @@ impl Replicas {
             high_watermark,
             settings.clone(),
         );
-        partition.set_brokers(brokers);
         self.write().insert(id, Arc::clone(&partition));
         partition.report_changes_to(&self.changes);
         partition

@@ -29,7 +29,7 @@ pub fn leave_isrs(cluster: ClusterState<'_>, broker: NodeId, leaving: Leaving) -
     };
     cluster
         .image
-        .partitions()
+        .partitions_on(broker)
         .filter(|(_, state)| concerned(state))
         .filter_map(|(id, state)| without(cluster, id, state, broker, leaving))
         .collect()
@@ -63,10 +63,7 @@ pub fn unfence(cluster: ClusterState<'_>, broker: NodeId) -> Vec<Record> {
         fenced: Some(false),
         in_controlled_shutdown: None,
     };
-    let waiting = cluster
-        .image
-        .partitions()
-        .filter(|(_, state)| state.leader.is_none() && state.replicas.contains(&broker));
+    let waiting = cluster.image.partitions_on(broker).filter(|(_, state)| state.leader.is_none());
     std::iter::once(unfenced)
         .chain(waiting.filter_map(|(id, state)| {
             PartitionChangeBuilder {

@@ -60,7 +60,7 @@ pub fn create(
             format!("topic {} already exists", requested.name),
         );
     }
-    if let Some(other) = collides(cluster, &requested.name) {
+    if let Some(other) = cluster.image.topic_like(&requested.name) {
         return reject(
             ErrorKind::InvalidTopicException,
             format!(
@@ -105,12 +105,7 @@ fn check_replica_limit(
     for record in records {
         let Record::Partition { state, .. } = record else { continue };
         for id in &state.replicas {
-            *held.entry(*id).or_default() += 1;
-        }
-    }
-    for id in cluster.image.partitions().flat_map(|(_, state)| &state.replicas) {
-        if let Some(count) = held.get_mut(id) {
-            *count += 1;
+            *held.entry(*id).or_insert_with(|| cluster.image.replica_count(*id)) += 1;
         }
     }
     match held.iter().find(|(_, count)| **count > cluster.most_replicas) {
@@ -324,15 +319,6 @@ pub fn check_name(name: &str) -> Result<(), ControllerError> {
         return Ok(());
     };
     Err(ControllerError::new(ErrorKind::InvalidTopicException, reason))
-}
-
-fn collides(cluster: ClusterState<'_>, name: &str) -> Option<String> {
-    if !name.contains(['.', '_']) {
-        return None;
-    }
-    let flat = |name: &str| name.replace('.', "_");
-    let requested = flat(name);
-    cluster.image.topics().map(|topic| &topic.name).find(|known| flat(known) == requested).cloned()
 }
 
 #[cfg(test)]

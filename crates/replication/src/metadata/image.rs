@@ -10,6 +10,7 @@ use uuid::Uuid;
 use crate::metadata::lineage::Lineage;
 pub use crate::metadata::record::PartitionState;
 use crate::metadata::record::{BrokerRegistration, Listener, PartitionChange, Record, Resource};
+use crate::metadata::topics::Topics;
 use crate::types::{BrokerEpoch, NodeId, PartitionId, TopicId};
 
 /// A registered broker.
@@ -97,8 +98,7 @@ pub enum Refused {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Image {
     brokers: BTreeMap<NodeId, Broker>,
-    #[serde(with = "topics_as_list")]
-    topics: Map<TopicId, Topic>,
+    topics: Topics,
     names: Map<String, TopicId>,
     #[serde(with = "settings_as_list")]
     settings: Map<Resource, BTreeMap<String, String>>,
@@ -106,27 +106,6 @@ pub struct Image {
     features: BTreeMap<String, i16>,
     #[serde(skip)]
     lineage: Lineage,
-}
-
-/// Serializes the topic map as a list, since each topic contains its id.
-mod topics_as_list {
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    use super::{Map, Topic, TopicId};
-
-    pub(super) fn serialize<S: Serializer>(
-        topics: &Map<TopicId, Topic>,
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(topics.values())
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Map<TopicId, Topic>, D::Error> {
-        let topics: Vec<Topic> = Vec::deserialize(deserializer)?;
-        Ok(topics.into_iter().map(|topic| (topic.id, topic)).collect())
-    }
 }
 
 /// Serializes the config map as a list of pairs, because JSON keys must be strings.
@@ -175,31 +154,27 @@ impl Image {
                 self.brokers.remove(id);
             }
             Record::Topic { name, id } => {
-                if self.names.contains_key(name) || self.topics.contains_key(id) {
+                if self.names.contains_key(name) || self.topic(*id).is_some() {
                     return Err(Refused::TopicExists(name.clone()));
                 }
                 self.names.insert_mut(name.clone(), *id);
                 let topic = Topic { id: *id, name: name.clone(), partitions: BTreeMap::new() };
-                self.topics.insert_mut(*id, topic);
+                self.topics.insert(topic);
                 self.lineage.push(*id);
             }
             Record::RemoveTopic { id } => {
                 let name = self.topic(*id).ok_or(Refused::UnknownTopic(*id))?.name.clone();
-                self.topics.remove_mut(id);
+                self.topics.remove(*id);
                 self.names.remove_mut(&name);
                 self.settings.remove_mut(&Resource::Topic(name.clone()));
                 self.lineage.push(*id);
             }
-            Record::Partition { id, state } => {
-                self.topic_mut(id.topic)?.partitions.insert(id.index, state.clone());
-            }
+            Record::Partition { id, state } => self.set_partition(*id, state.clone())?,
             Record::ChangePartition { id, change } => {
-                let state = self
-                    .topic_mut(id.topic)?
-                    .partitions
-                    .get_mut(&id.index)
-                    .ok_or(Refused::UnknownPartition(*id))?;
-                *state = state.with(change);
+                let topic = self.topic(id.topic).ok_or(Refused::UnknownTopic(id.topic))?;
+                let state =
+                    topic.partitions.get(&id.index).ok_or(Refused::UnknownPartition(*id))?;
+                self.set_partition(*id, state.with(change))?;
             }
             Record::Setting { resource, name, value } => self.set(resource, name, value.as_ref()),
             Record::ProducerIds { next, .. } => {
@@ -251,15 +226,15 @@ impl Image {
             .ok_or(Refused::UnknownBroker(id))
     }
 
-    fn topic_mut(&mut self, id: TopicId) -> Result<&mut Topic, Refused> {
-        self.lineage.push(id);
-        self.topics.get_mut(&id).ok_or(Refused::UnknownTopic(id))
+    fn set_partition(&mut self, id: PartitionId, state: PartitionState) -> Result<(), Refused> {
+        self.lineage.push(id.topic);
+        self.topics.set_partition(id, state).ok_or(Refused::UnknownTopic(id.topic))
     }
 
     /// Returns the topics whose existence, partitions or configs may differ from those in `before`.
     /// Unless that is one of this image's recent ancestors, those are all topics of both.
     pub fn topics_changed_since(&self, before: &Self) -> BTreeSet<TopicId> {
-        let all = || self.topics.keys().chain(before.topics.keys()).copied().collect();
+        let all = || self.topics().chain(before.topics()).map(|it| it.id).collect();
         self.lineage.since(&before.lineage).unwrap_or_else(all)
     }
 
@@ -279,11 +254,11 @@ impl Image {
 
     /// All topics, by id.
     pub fn topics(&self) -> impl Iterator<Item = &Topic> {
-        self.topics.values()
+        self.topics.by_id().values()
     }
 
     pub fn topic(&self, id: TopicId) -> Option<&Topic> {
-        self.topics.get(&id)
+        self.topics.by_id().get(&id)
     }
 
     pub fn topic_by_name(&self, name: &str) -> Option<&Topic> {
@@ -303,13 +278,50 @@ impl Image {
         })
     }
 
+    /// Iterates over the partitions that have a replica on `broker`, in the order of [`Self::partitions`].
+    pub fn partitions_on(
+        &self,
+        broker: NodeId,
+    ) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
+        let hosted = self.topics.hosted_by(broker).into_iter().flatten();
+        hosted.filter_map(|id| Some((*id, self.partition(*id)?)))
+    }
+
+    pub(crate) fn replica_count(&self, broker: NodeId) -> usize {
+        self.topics.hosted_by(broker).map_or(0, rpds::RedBlackTreeSetSync::size)
+    }
+
+    /// Returns the name of a topic that differs from `name` at most in which of `.` and `_` it has.
+    pub(crate) fn topic_like(&self, name: &str) -> Option<String> {
+        let is_prefix = |prefix: &String| {
+            let next = self.names.range(prefix.clone()..).next();
+            next.is_some_and(|(known, _)| known.starts_with(prefix))
+        };
+        let mut parts = name.split(['.', '_']);
+        let mut prefixes = Vec::from_iter(parts.next().map(str::to_owned));
+        for part in parts {
+            let longer =
+                prefixes.iter().flat_map(|it| ['.', '_'].map(|mark| format!("{it}{mark}{part}")));
+            prefixes = longer.filter(is_prefix).collect();
+        }
+        prefixes.into_iter().find(|it| self.names.contains_key(it))
+    }
+
     pub(crate) fn leads_any(&self, broker: NodeId) -> bool {
-        self.partitions().any(|(_, state)| state.leader == Some(broker))
+        self.partitions_on(broker).any(|(_, state)| state.leader == Some(broker))
     }
 
     /// Returns the configs set directly on `resource`.
     pub fn settings_of(&self, resource: &Resource) -> BTreeMap<String, String> {
         self.settings.get(resource).cloned().unwrap_or_default()
+    }
+
+    /// Returns the groups that have dynamic configs.
+    pub fn groups_with_settings(&self) -> impl Iterator<Item = &String> {
+        self.settings.range(Resource::Group(String::new())..).map_while(|(of, _)| match of {
+            Resource::Group(name) => Some(name),
+            _ => None,
+        })
     }
 
     /// Returns the resources that have dynamic configs.
@@ -402,6 +414,31 @@ mod tests {
             image.apply(index, record).unwrap();
         }
         image
+    }
+
+    #[test]
+    fn partitions_on_a_broker_follow_moves_deletions_and_snapshots() {
+        let id = PartitionId { topic: TOPIC, index: 0 };
+        let hosts = |image: &Image| [1, 2].map(|it| image.partitions_on(NodeId(it)).count());
+        let mut image = of(&[topic("t", TOPIC), Record::Partition { id, state: partition() }]);
+        assert_eq!(hosts(&image), [1, 0]);
+        let change =
+            PartitionChange { replicas: Some(vec![NodeId(2)]), ..PartitionChange::default() };
+        image.apply(3, &Record::ChangePartition { id, change }).unwrap();
+        assert_eq!(hosts(&image), [0, 1]);
+        let stored = serde_json::to_string(&image).unwrap();
+        assert_eq!(hosts(&serde_json::from_str(&stored).unwrap()), [0, 1]);
+        image.apply(4, &Record::RemoveTopic { id: TOPIC }).unwrap();
+        assert_eq!(image.replica_count(NodeId(2)), 0);
+    }
+
+    #[test]
+    fn topic_is_like_another_only_if_dots_and_underscores_differ() {
+        let image = of(&[topic("a.b_c", TOPIC), topic("a_b.d", TopicId(Uuid::from_u128(2)))]);
+        assert_eq!(image.topic_like("a_b.c").as_deref(), Some("a.b_c"));
+        for name in ["a_b", "a_b.c.", "a-b_c", "a_b.cc"] {
+            assert_eq!(image.topic_like(name), None, "{name}");
+        }
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod lineage;
 pub mod record;
 pub mod settings;
 pub mod throttles;
+mod topics;
 pub mod without_effect;
 
 pub use image::{Broker, Image, PartitionState, Refused, Topic};

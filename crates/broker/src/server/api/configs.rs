@@ -472,14 +472,11 @@ async fn list(
     let metadata = services.image();
     let topics = metadata.0.topics().map(|topic| (TOPIC, topic.name.clone()));
     let brokers = metadata.0.brokers().map(|broker| (BROKER, broker.id.to_string()));
-    let groups = metadata.0.resources_with_settings().filter_map(|of| match of {
-        Resource::Group(name) => Some((GROUP, name.clone())),
-        _ => None,
+    let groups = metadata.0.groups_with_settings().map(|name| (GROUP, name.clone()));
+    let is_listed = |(kind, _): &(i8, String)| is_requested(*kind);
+    let found = topics.take_while(is_listed).chain(brokers.take_while(is_listed));
+    let found = found.chain(groups.take_while(is_listed)).map(|(kind, name)| {
+        ConfigResource::default().with_resource_type(kind).with_resource_name(text(name))
     });
-    let found = topics.chain(brokers).chain(groups).filter(|(kind, _)| is_requested(*kind)).map(
-        |(kind, name)| {
-            ConfigResource::default().with_resource_type(kind).with_resource_name(text(name))
-        },
-    );
     ListConfigResourcesResponse::default().with_config_resources(found.collect())
 }

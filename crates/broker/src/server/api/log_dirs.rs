@@ -1,6 +1,6 @@
 //! `DescribeLogDirs`: the replicas on this node's disk.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kafka_protocol::messages::describe_log_dirs_response::{
@@ -32,22 +32,26 @@ async fn handle(
     _incoming: &IncomingRequest,
     services: &Arc<NodeServices>,
 ) -> DescribeLogDirsResponse {
-    let desired = |topic: &str, index: i32| {
-        request.topics.as_ref().is_none_or(|topics| {
-            topics.iter().any(|requested| {
-                requested.topic.as_str() == topic && requested.partitions.contains(&index)
-            })
-        })
+    let replicas = match &request.topics {
+        None => services.replicas.all(),
+        Some(topics) => {
+            let named = topics
+                .iter()
+                .flat_map(|it| it.partitions.iter().map(|index| (it.topic.as_str(), *index)));
+            let named: BTreeSet<_> = named.collect();
+            named
+                .into_iter()
+                .filter_map(|(topic, index)| services.replicas.by_name(topic, index))
+                .collect()
+        }
     };
     let mut topics: BTreeMap<String, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
-    for replica in services.replicas.all() {
-        if desired(&replica.topic, replica.id.index) {
-            topics.entry(replica.topic.to_string()).or_default().push(
-                DescribeLogDirsPartition::default()
-                    .with_partition_index(replica.id.index)
-                    .with_partition_size(i64::try_from(replica.log_bytes()).unwrap_or(i64::MAX)),
-            );
-        }
+    for replica in replicas {
+        topics.entry(replica.topic.to_string()).or_default().push(
+            DescribeLogDirsPartition::default()
+                .with_partition_index(replica.id.index)
+                .with_partition_size(i64::try_from(replica.log_bytes()).unwrap_or(i64::MAX)),
+        );
     }
     let dir = &services.config.log_dir;
     let (total, usable) = statvfs(dir).map_or((-1, -1), |disk| {

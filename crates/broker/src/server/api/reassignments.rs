@@ -1,6 +1,7 @@
 //! `AlterPartitionReassignments` and `ListPartitionReassignments`, handled by the active
 //! controller.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kafka_protocol::messages::alter_partition_reassignments_response::{
@@ -126,7 +127,14 @@ async fn reassignments(
             })
         })
     };
-    let topics = metadata.0.topics().filter_map(|topic| {
+    let candidates: BTreeMap<_, _> = match &request.topics {
+        None => metadata.0.topics().map(|it| (it.id, it)).collect(),
+        Some(topics) => {
+            let named = topics.iter().filter_map(|it| metadata.0.topic_by_name(&it.name));
+            named.map(|it| (it.id, it)).collect()
+        }
+    };
+    let topics = candidates.into_values().filter_map(|topic| {
         let ongoing: Vec<OngoingPartitionReassignment> = topic
             .partitions
             .iter()
