@@ -73,7 +73,7 @@ pub use app::{
 pub use clients::direct::trial::{PromptFetches, try_direct_client};
 pub use lanes::{
     LANE_BROKER_CONFIGS, LASTING_LANES, LaneStorage, LaneTrial, Lanes, PastEvents, SHARE,
-    SHARE_BROKER_CONFIGS, TrialLane, add_share_steps, aim_lanes, events_to_carry,
+    SHARE_BROKER_CONFIGS, TrialLane, add_changelogs, add_share_steps, aim_lanes, events_to_carry,
     generate_compared_lanes, generate_lanes, generate_lasting_lane, lane_configs,
     lasting_mix_topics, make_plain, mix_lanes, try_lanes,
 };

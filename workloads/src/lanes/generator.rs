@@ -16,6 +16,7 @@ use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 
 pub use self::aimed::aim_lanes;
+pub use self::changelogs::add_changelogs;
 pub(super) use self::mix::generate_mix;
 pub use self::mix::{LASTING_LANES, generate_lasting_lane};
 pub(crate) use self::presets::{ADMIN, GROUPS, LOG, LanePreset};

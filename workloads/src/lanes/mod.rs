@@ -65,7 +65,9 @@ mod writes;
 
 pub use compared_generator::generate_compared_lanes;
 pub(crate) use generator::{ADMIN, GROUPS, LOG, LanePreset};
-pub use generator::{LASTING_LANES, aim_lanes, generate_lanes, generate_lasting_lane};
+pub use generator::{
+    LASTING_LANES, add_changelogs, aim_lanes, generate_lanes, generate_lasting_lane,
+};
 pub use lasting::{PastEvents, events_to_carry};
 pub(crate) use mix::Mix;
 pub use mix::{lasting_mix_topics, mix_lanes};

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use checkers::diagnosis::history_lines::cited_by_line;
 use checkers::{Class, GapOrigin, Validity};
 use checkers::{FailedLaneCheck, Pairs, Verdict};
-use history::lane::{LaneEvent, LanePlan};
+use history::lane::{CriticalMoment, LaneEvent, LanePlan};
 use history::risky_state::RiskyState;
 use history::topic_of;
 use history::{Effect, History};
@@ -28,7 +28,10 @@ use rig::run::shared_cluster::{Finished, SavedRun, SharedCluster};
 use rig::run::store::write_json;
 use tracing::info;
 use workloads::rng::stream;
-use workloads::{LASTING_LANES, add_share_steps, aim_lanes, generate_lanes, generate_lasting_lane};
+use workloads::{
+    LASTING_LANES, add_changelogs, add_share_steps, aim_lanes, generate_lanes,
+    generate_lasting_lane,
+};
 
 use super::aims::Aims;
 use super::avoid::omit_configs;
@@ -45,6 +48,10 @@ const AIMED_LANES: [usize; 2] = [28, 10];
 const AIMED_PROBABILITY: f64 = 0.3;
 /// The most generated rounds on one cluster. Each leaves a topic, which slows down restarts.
 const MAX_ROUNDS: u32 = 10;
+/// One round in this many, from the first, lets tombstones expire while a broker is away.
+const CHANGELOG_INTERVAL: u32 = 3;
+/// The most draws for the first round of a cluster.
+const FIRST_ROUND_DRAWS: u32 = 16;
 /// The most signatures of one round to reduce. One defect can break many rules at once.
 const MAX_REDUCTIONS: u32 = 2;
 /// The probability that a round repeats the faults of an earlier one, with a precise fault.
@@ -169,14 +176,15 @@ impl Driver<'_, '_> {
     }
 
     async fn generated_round(&mut self, number: u32) -> Result<(), Stop> {
-        let seed = round_seed(self.session.base.seed, number);
         let mut covered = self.session.aims.clone();
         covered.add(&self.report.aims);
+        let first = (number == 0).then(|| self.seed_with_outage(&covered)).flatten();
+        let seed = first.unwrap_or_else(|| round_seed(self.session.base.seed, number));
         let aim = self.aim(seed, &covered);
         let precise = aim.is_none().then(|| self.precise_faults(seed)).flatten();
         let faults = precise.unwrap_or(RoundFaults { seed, aim, ..RoundFaults::default() });
         let round = self.plan(&faults)?;
-        let plan = round.with_lanes(self.lanes(&round, (seed, aim), &covered));
+        let plan = round.with_lanes(self.lanes(&round, (number, seed, aim), &covered));
         // A round that ends its session has been tried too.
         if let Some(aim) = aim {
             self.report.aims.count_episode(aim);
@@ -214,6 +222,19 @@ impl Driver<'_, '_> {
         Ok(())
     }
 
+    /// Returns the seed of a round in which a broker is away. A short hunt on Kafka has time for only a
+    /// few rounds, which could otherwise all lack an outage.
+    fn seed_with_outage(&self, covered: &Aims) -> Option<u64> {
+        let has_outage = |&seed: &u64| {
+            let is_away = |it: &Option<CriticalMoment>| matches!(it, Some(CriticalMoment::Away(_)));
+            let round = self.plan(&RoundFaults { seed, ..RoundFaults::default() });
+            self.aim(seed, covered).is_none()
+                && round.is_ok_and(|it| it.round.announcements().phases.iter().any(is_away))
+        };
+        let numbers = (0..FIRST_ROUND_DRAWS).map(|draw| draw * MAX_ROUNDS);
+        numbers.map(|it| round_seed(self.session.base.seed, it)).find(has_outage)
+    }
+
     /// Sometimes chooses the least covered episode.
     fn aim(&self, seed: u64, covered: &Aims) -> Option<Aim> {
         let (all, rng) = (aims(&self.session.base), &mut stream(seed, "aim"));
@@ -224,16 +245,20 @@ impl Driver<'_, '_> {
     fn lanes(
         &mut self,
         round: &RoundPlan,
-        (seed, aim): (u64, Option<Aim>),
+        (number, seed, aim): (u32, u64, Option<Aim>),
         covered: &Aims,
     ) -> Vec<LanePlan> {
         let phases = round.round.phases();
         let mut lanes = generate_lanes(seed, LANES_PER_ROUND - LASTING_LANES, phases);
         let risky_states = aim.map_or(RiskyState::ALL, |it| it.risky_states);
         let aimed = AIMED_LANES[usize::from(aim.is_none())];
-        aim_lanes(&mut lanes, round.round.announcements(), aimed, |it| {
-            covered.weight(risky_states, it)
-        });
+        let announcements = round.round.announcements();
+        let others = if number.is_multiple_of(CHANGELOG_INTERVAL) {
+            add_changelogs(&mut lanes, announcements)
+        } else {
+            &mut lanes
+        };
+        aim_lanes(others, announcements, aimed, |it| covered.weight(risky_states, it));
         let mut lanes = round.storage().adapt(lanes);
         if round.plan.cluster.has_share_groups() {
             add_share_steps(&mut lanes, seed);

@@ -173,7 +173,7 @@ impl Search {
         let aimed = aimed.and_then(Result::ok).filter(|base| !aims(base).is_empty());
         let tries_episodes = aimed.is_some();
         let draw = |seed| draw_cluster(&self.flags, seed, has_disks);
-        let base = aimed.map_or_else(|| self.tried.choose(seed, draw), Ok)?;
+        let base = aimed.map_or_else(|| self.tried.choose(seed, ordinal == 0, draw), Ok)?;
         let budget = left.min(session_duration(base.cluster.system));
         let mut session = Session::new(base, goal, budget, self.known.clone());
         session.limit = session.limit.min(left);

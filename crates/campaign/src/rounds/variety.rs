@@ -64,18 +64,23 @@ impl Tried {
         )
     }
 
-    /// Returns the plan of the session with `seed`. The first has one candidate, because the cluster
-    /// with the most features would be too slow for a short hunt.
+    /// Returns the plan of the session with `seed`. The first takes its first candidate with replication: it
+    /// can be the only one of a short hunt, for which the cluster with the most features would be too slow.
     pub(super) fn choose(
         &self,
         seed: u64,
+        is_first: bool,
         draw: impl Fn(u64) -> Result<Plan, Failure>,
     ) -> Result<Plan, Failure> {
         let (mut candidates, mut rng) = (vec![draw(seed)?], stream(seed, "candidates"));
-        for _ in (1..CANDIDATES).filter(|_| !self.features.is_empty()) {
+        for _ in (1..CANDIDATES).filter(|_| is_first || !self.features.is_empty()) {
             candidates.push(draw(rng.random::<u32>().into())?);
         }
-        candidates.sort_by_cached_key(|it| Reverse(self.novelty(&it.cluster)));
+        if is_first {
+            candidates.sort_by_key(|it| it.cluster.brokers == 1);
+        } else {
+            candidates.sort_by_cached_key(|it| Reverse(self.novelty(&it.cluster)));
+        }
         let mut best = candidates.swap_remove(0);
         best.seed = seed;
         Ok(best)
@@ -91,15 +96,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn first_cluster_has_replication() {
+        let draw = |seed| draw_cluster(&PlanPatch::default(), seed, true);
+        let single = (0..).find(|seed| draw(*seed).unwrap().cluster.brokers == 1).unwrap();
+        assert!(Tried::default().choose(single, true, draw).unwrap().cluster.brokers > 1);
+    }
+
+    #[test]
     fn three_clusters_have_the_features_that_their_own_seeds_lack() {
         let flags = PlanPatch::from_flags(&[GivenFlag::new("system", "kafka")]).unwrap();
         let draw = |seed| draw_cluster(&flags, seed, true);
         let is_plain = |seed: &u64| !draw(*seed).unwrap().cluster.features.tiered_storage;
         let (mut tried, mut unguided) = (Tried::default(), Tried::default());
         for (ordinal, seed) in (0..).filter(is_plain).take(3).enumerate() {
-            let (chosen, own) = (tried.choose(seed, draw).unwrap(), draw(seed).unwrap());
+            let (chosen, own) =
+                (tried.choose(seed, ordinal == 0, draw).unwrap(), draw(seed).unwrap());
             assert_eq!(chosen.seed, seed);
-            assert!(ordinal > 0 || chosen.cluster == own.cluster);
+            assert!(ordinal > 0 || own.cluster.brokers == 1 || chosen.cluster == own.cluster);
             tried.add(&chosen.cluster);
             unguided.add(&own.cluster);
         }

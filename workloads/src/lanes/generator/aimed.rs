@@ -7,7 +7,7 @@
 //! the tail or the log that replaces it can be the longer one.
 //!
 //! The other lanes keep their steps. Some also get those that a comparison cannot use. In some lanes of
-//! both kinds, requests overlap. Some rounds also get the lanes of `changelogs.rs`.
+//! both kinds, requests overlap.
 //!
 //! After the recovery, lanes make each replica prove itself: they elect it, read its log, and send
 //! their last batches again. A divergence of its producer state shows in no other way.
@@ -19,7 +19,6 @@ use history::lane::{
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 
-use super::changelogs::add_changelogs;
 use super::{Generator, MAX_PARTITIONS, MIN_ISR, StepType};
 use crate::lanes::sampler::Sampler as _;
 use crate::lanes::values::{CODECS, COLD_KEYS, ConfigChoices, PERCENTAGES};
@@ -75,7 +74,7 @@ pub fn aim_lanes(
     weight: impl Fn(Operation) -> f64,
 ) {
     let mut left = if announcements.roles.is_empty() { 0 } else { aimed };
-    for lane in add_changelogs(lanes, announcements) {
+    for lane in lanes {
         // The name of a generated lane contains its seed.
         let mut generator = Generator::new(stream(0, &format!("aim of {}", lane.name)));
         generator.roles.clone_from(&announcements.roles);

@@ -12,8 +12,6 @@ use super::Generator;
 use crate::lanes::sampler::Sampler as _;
 use crate::shared::rng::stream;
 
-/// One round in this many has these lanes, which prolong its outage by a few seconds.
-const ROUND_INTERVAL: u32 = 3;
 const REPLICAS: usize = 3;
 const CONFIGS: [(&str, &str); 4] = [
     ("cleanup.policy", "compact"),
@@ -36,8 +34,9 @@ enum Missed {
     CommitMarker,
 }
 
-/// Sometimes replaces the last of `lanes`, if a broker is away in the round. Returns the others.
-pub(super) fn add_changelogs<'a>(
+/// Replaces the last of `lanes` if a broker is away in the round, which prolongs its outage by a few
+/// seconds. Returns the others.
+pub fn add_changelogs<'a>(
     lanes: &'a mut [LanePlan],
     announcements: &Announcements,
 ) -> &'a mut [LanePlan] {
@@ -51,9 +50,6 @@ pub(super) fn add_changelogs<'a>(
     let Some((phase, away)) = outage.filter(|_| is_possible) else { return lanes };
     // The name of a generated lane contains its seed.
     let mut generator = Generator::new(stream(0, &format!("changelogs of {}", lanes[0].name)));
-    if !generator.one_in(ROUND_INTERVAL) {
-        return lanes;
-    }
     generator.partition = 0;
     let others = roles.iter().copied().filter(|it| *it != away);
     let replicas: Vec<u8> = others.take(REPLICAS - 1).chain([away]).collect();
@@ -124,7 +120,7 @@ mod tests {
     #[test]
     fn broker_that_is_away_follows_at_first_and_leads_in_the_end() {
         let lanes = changelogs(&[1, 3, 0, 2], CriticalMoment::Away(1));
-        assert!((9..=54).contains(&lanes.len()), "{}", lanes.len());
+        assert_eq!(lanes.len(), 3 * 30);
         for LanePlan { phases, .. } in lanes {
             assert!(
                 matches!(&phases[0][0], Step::Create { replicas, .. } if replicas == &[[3, 0, 1]])
