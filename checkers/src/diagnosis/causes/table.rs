@@ -172,6 +172,10 @@ causes! {
         title("The high watermark passed records that an ISR member lacked"),
         parent(Cause::LeaderDidNotWait),
         rule();
+    /// The record of an ISR shrink reached the leader after it had requested the follower's return.
+    LeaderForgotExpansion = "leader.forgot-expansion",
+        title("A leader forgot its pending ISR expansion"),
+        parent(Cause::LeaderHwPassedMember);
     /// A leader's high watermark advanced while the ISR was smaller than `min.insync.replicas`.
     LeaderCommittedBelowMinIsr = "leader.committed-below-min-isr",
         parent(Cause::LeaderDidNotWait),

@@ -31,6 +31,7 @@ const TRUTH: &[(&str, &str, &str)] = &[
     ("r36-no-eligibility", "isr.joined-without-records", "n1"),
     ("kafka-duplicate-acked-at-once", "leader.did-not-wait", "n1"),
     ("kafka-elr-off-by-one", "elr.member-lacked-records", "n4"),
+    ("kafka-forgotten-expansion", "leader.forgot-expansion", "n2"),
     ("kafka-hw-skips-silent-follower", "leader.hw-passed-member", "n2"),
     ("kafka-hw-trusts-pending-shrink", "leader.hw-passed-member", "n2"),
     ("kafka-joins-isr-before-epoch-start", "isr.joined-without-records", "n2"),
@@ -80,6 +81,17 @@ fn erased_elr_is_blamed_on_a_move_only_during_one() {
     let mut history = read(&directory().join("kafka-moved-log-erases-elr.jsonl.zst"));
     history.nemesis.retain(|it| it.function != "move-log-dir");
     assert_eq!(diagnoses(&history)[0].cause, "decisions.elr-retained");
+}
+
+#[test]
+fn expansion_is_forgotten_only_by_a_leader_whose_metadata_lagged() {
+    let mut history = read(&directory().join("kafka-forgotten-expansion.jsonl.zst"));
+    // The controller removed broker 3 at 16.35 s, and added it at 23.06 s.
+    let outside = 16_350_000_000..23_000_000_000;
+    for probe in history.probes.iter_mut().filter(|it| outside.contains(&it.asked_ns)) {
+        probe.state.isr.retain(|id| *id != 3);
+    }
+    assert_eq!(diagnoses(&history)[0].cause, "isr.member-lacked-records");
 }
 
 #[test]

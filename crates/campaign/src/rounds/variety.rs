@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn first_cluster_has_replication() {
         let draw = |seed| draw_cluster(&PlanPatch::default(), seed, true);
-        let single = (0..).find(|seed| draw(*seed).unwrap().cluster.brokers == 1).unwrap();
+        let single = (0..100).find(|seed| draw(*seed).unwrap().cluster.brokers == 1).unwrap();
         assert!(Tried::default().choose(single, true, draw).unwrap().cluster.brokers > 1);
     }
 

@@ -23,6 +23,8 @@ const CONFIGS: [(&str, &str); 4] = [
 /// second starts the retention of its marker, and a later one removes that.
 const PASSES: usize = 6;
 const PASS_MS: u16 = 500;
+/// Kafka needs seconds to create the topics of a round, which is longer than a write is retried.
+const CREATION_MS: u16 = 3_000;
 /// The key whose value is at stake, and two others.
 const KEYS: [u8; 3] = [1, 2, 3];
 
@@ -73,11 +75,12 @@ impl Generator {
     fn first_value(&mut self, missed: Missed, replicas: Vec<u8>) -> Vec<Step> {
         let configs = CONFIGS.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let create = Step::Create { replicas: vec![replicas], configs };
+        let wait = Step::Sleep { ms: CREATION_MS };
         if missed == Missed::Tombstone {
-            return vec![create, self.one_record(ProducerKind::Idempotent, KEYS[0], Some(1))];
+            return vec![create, wait, self.one_record(ProducerKind::Idempotent, KEYS[0], Some(1))];
         }
         let init = Step::InitTransactions { v2: self.one_in(2), timeout_ms: 60_000, resume: false };
-        vec![create, init, self.one_record(ProducerKind::Transactional, KEYS[0], Some(1))]
+        vec![create, wait, init, self.one_record(ProducerKind::Transactional, KEYS[0], Some(1))]
     }
 
     fn expiry(&self, missed: Missed) -> Vec<Step> {

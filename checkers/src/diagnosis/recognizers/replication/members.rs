@@ -44,6 +44,11 @@ pub(super) struct Member<'t> {
 impl Member<'_> {
     /// Returns `None` if the controller's record does not show it as a member since the commit.
     pub(super) fn explain(&self) -> Option<Conclusion> {
+        let rule = self.broken_rule()?;
+        Some(self.forgotten_by_leader().unwrap_or(rule))
+    }
+
+    fn broken_rule(&self) -> Option<Conclusion> {
         let exposure = self.exposure;
         let committed_ns =
             exposure.confirmation().map_or(u64::MAX, |it| it.time_ns).min(exposure.time_ns);

@@ -28,5 +28,6 @@
 pub(in crate::diagnosis) mod crashes;
 pub(in crate::diagnosis) mod elections;
 mod exposure;
+mod forgotten_expansions;
 mod members;
 pub(in crate::diagnosis) mod visibility;
