@@ -16,6 +16,8 @@ use rig::process::exit::Failure;
 use workloads::rng::stream;
 
 const CANDIDATES: usize = 8;
+/// With its default, no log is compacted twice within an outage.
+const CLEANER_BACKOFF: &str = "log.cleaner.backoff.ms";
 
 /// A property of a cluster that brings code of its own into use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,8 +66,8 @@ impl Tried {
         )
     }
 
-    /// Returns the plan of the session with `seed`. The first takes its first candidate with replication: it
-    /// can be the only one of a short hunt, for which the cluster with the most features would be too slow.
+    /// Returns the plan of the session with `seed`. The first can be the only one of a short hunt, for
+    /// which the cluster with the most features would be too slow. It needs only replication and a quick cleaner.
     pub(super) fn choose(
         &self,
         seed: u64,
@@ -77,7 +79,8 @@ impl Tried {
             candidates.push(draw(rng.random::<u32>().into())?);
         }
         if is_first {
-            candidates.sort_by_key(|it| it.cluster.brokers == 1);
+            let is_slow = |it: &ClusterPlan| !it.system_config.contains_key(CLEANER_BACKOFF);
+            candidates.sort_by_key(|it| (it.cluster.brokers == 1, is_slow(&it.cluster)));
         } else {
             candidates.sort_by_cached_key(|it| Reverse(self.novelty(&it.cluster)));
         }
@@ -96,10 +99,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn first_cluster_has_replication() {
+    fn first_cluster_has_replication_and_a_quick_cleaner() {
         let draw = |seed| draw_cluster(&PlanPatch::default(), seed, true);
-        let single = (0..100).find(|seed| draw(*seed).unwrap().cluster.brokers == 1).unwrap();
-        assert!(Tried::default().choose(single, true, draw).unwrap().cluster.brokers > 1);
+        for seed in 0..8 {
+            let cluster = Tried::default().choose(seed, true, draw).unwrap().cluster;
+            assert!(
+                cluster.brokers > 1 && cluster.system_config.contains_key(CLEANER_BACKOFF),
+                "{seed}"
+            );
+        }
     }
 
     #[test]
@@ -109,10 +117,9 @@ mod tests {
         let is_plain = |seed: &u64| !draw(*seed).unwrap().cluster.features.tiered_storage;
         let (mut tried, mut unguided) = (Tried::default(), Tried::default());
         for (ordinal, seed) in (0..).filter(is_plain).take(3).enumerate() {
-            let (chosen, own) =
-                (tried.choose(seed, ordinal == 0, draw).unwrap(), draw(seed).unwrap());
+            let (chosen, own) = (tried.choose(seed, false, draw).unwrap(), draw(seed).unwrap());
             assert_eq!(chosen.seed, seed);
-            assert!(ordinal > 0 || own.cluster.brokers == 1 || chosen.cluster == own.cluster);
+            assert!(ordinal > 0 || chosen.cluster == own.cluster);
             tried.add(&chosen.cluster);
             unguided.add(&own.cluster);
         }
