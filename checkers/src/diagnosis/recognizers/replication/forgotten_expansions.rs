@@ -25,7 +25,8 @@ impl Member<'_> {
         // The controller itself removes an inactive broker, and the leader learns of that only once.
         let is_own_shrink = before.value.isr.contains(&self.id)
             && !shrunk.inactive.contains(&self.id)
-            && joined.value.leader_epoch == epoch;
+            && joined.value.leader_epoch == epoch
+            && self.exposure.epochs.contains(&epoch);
         let leader = timeline.history.brokers.name(before.value.leader.filter(|_| is_own_shrink)?);
         let is_later = |it: &&Probe| it.asked_ns >= shrunk.at.latest_ns;
         let is_listed = |it: &&Probe| it.state.isr.contains(&self.id);
