@@ -25,9 +25,9 @@ const READING: &[&str] = &[
     ".disturbed_brokers(",
     ".has_had(",
     ".has_intercepted_markers(",
-    ".has_outage(",
     ".has_restart(",
     ".is_disturbed(",
+    ".longest_ns(",
 ];
 
 const EXPOSURE: &str = "requires writes before the last fault, or reads after it";

@@ -10,6 +10,7 @@ use uuid::Uuid;
 use crate::metadata::lineage::Lineage;
 pub use crate::metadata::record::PartitionState;
 use crate::metadata::record::{BrokerRegistration, Listener, PartitionChange, Record, Resource};
+pub use crate::metadata::topics::Topic;
 use crate::metadata::topics::Topics;
 use crate::types::{BrokerEpoch, NodeId, PartitionId, TopicId};
 
@@ -71,13 +72,6 @@ impl PartitionState {
     pub fn is_reassigning(&self) -> bool {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Topic {
-    pub id: TopicId,
-    pub name: String,
-    pub partitions: BTreeMap<i32, PartitionState>,
 }
 
 /// The reason why a record cannot be applied. The image is left unchanged.

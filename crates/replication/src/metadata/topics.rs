@@ -7,8 +7,15 @@ use std::collections::BTreeMap;
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::image::{PartitionState, Topic};
+use super::record::PartitionState;
 use crate::types::{NodeId, PartitionId, TopicId};
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Topic {
+    pub id: TopicId,
+    pub name: String,
+    pub partitions: BTreeMap<i32, PartitionState>,
+}
 
 /// Is stored as a list, since each topic contains its ID.
 #[derive(Clone, Debug, Default)]
