@@ -63,10 +63,12 @@ pub(crate) fn compaction() {
     let lines: Vec<String> =
         (0..SENT).map(|number| format!("k{}:{number:0200}", key(number))).collect();
     let produce = ["kcat", "-b", &cluster.bootstrap, "-P", "-t", "kept", "-K", ":"];
-    cluster.run(
-        &[produce.as_slice(), &["-X", "acks=all", "-X", "batch.size=8192"]].concat(),
-        &lines.join("\n"),
-    );
+    let send = |lines: &[String], batch_size: &str| {
+        let configs = ["-X", "acks=all", "-X", "message.timeout.ms=30000", "-X", batch_size];
+        cluster.run(&[produce.as_slice(), &configs].concat(), &lines.join("\n"));
+    };
+    let (first, last) = lines.split_at(SENT - 500);
+    send(first, "batch.size=8192");
     for node in ["n1", "n2", "n3"] {
         let cleaned = cluster.files.join(node).join("data/cleaner-offset-checkpoint");
         eventually("the log to be compacted", || {
@@ -75,6 +77,8 @@ pub(crate) fn compaction() {
             to.and_then(|to| to.parse::<usize>().ok()).is_some_and(|to| to > SENT / 2)
         });
     }
+    // The followers of a compacted log get a large batch with sendfile, beside a tagged field.
+    send(last, "batch.size=60000");
     let read =
         ["kcat", "-b", &cluster.bootstrap, "-C", "-t", "kept", "-o", "beginning", "-e", "-q"];
     let read = cluster.run(&[read.as_slice(), &["-f", "%o %k %s\n"]].concat(), "");

@@ -217,7 +217,7 @@ impl Fetchers {
 /// partitions to fetch.
 async fn run(source: Arc<Source>, context: FetcherContext) {
     let (mut connection, mut session) = (None, LeaderSession::default());
-    let mut turn = 0_usize;
+    let (mut turn, mut has_failed) = (0_usize, false);
     loop {
         turn = turn.wrapping_add(1);
         let starting = prepare(&source, &context, &mut session);
@@ -241,11 +241,14 @@ async fn run(source: Arc<Source>, context: FetcherContext) {
         let (mut open, response) = match fetched {
             Ok(fetched) => fetched,
             Err(error) => {
-                debug!(source = source.id.0, %error, "fetch from leader failed");
+                if !std::mem::replace(&mut has_failed, true) {
+                    info!(source = source.id.0, %error, "fetch from leader failed; retrying");
+                }
                 sleep(context.settings.backoff).await;
                 continue;
             }
         };
+        has_failed = false;
         match take(&source, &context, &mut open, &session.fetches, response).await {
             Ok(disk_work) => await_briefly(disk_work).await,
             Err(reason) => return context.fatal.stop(reason),

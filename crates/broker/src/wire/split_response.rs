@@ -4,7 +4,7 @@
 //! and their contents are spliced in.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use kafka_protocol::messages::fetch_response::FetchableTopicResponse;
+use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use kafka_protocol::messages::{FetchResponse, ResponseHeader};
 use kafka_protocol::protocol::{Encodable, HeaderVersion};
 
@@ -18,8 +18,7 @@ const FIRST_WITH_SESSION: i16 = 7;
 /// Records that are sent separately from the encoded pieces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Outside {
-    /// Index of the topic in the response, and of the partition in the topic. That partition's
-    /// entry must have empty records and no tagged fields.
+    /// Index of the topic in the response, and of the partition in the topic.
     pub place: (usize, usize),
     pub bytes: usize,
 }
@@ -111,19 +110,32 @@ impl Frame {
         self.open.truncate(self.open.len() - self.empty_end());
         self.length(partitions.len())?;
         for (index, partition) in partitions.into_iter().enumerate() {
-            partition.encode(&mut self.open, self.version)?;
-            if let Some((records, others)) = left.split_first()
-                && records.place == (number, index)
-            {
-                *left = others;
-                self.open.truncate(self.open.len() - self.empty_end());
-                self.length(records.bytes)?;
-                let piece = self.open.split();
-                self.pieces.push(piece);
-                self.end();
+            match left.split_first() {
+                Some((records, others)) if records.place == (number, index) => {
+                    *left = others;
+                    self.partition_around(partition, records.bytes)?;
+                }
+                _ => partition.encode(&mut self.open, self.version)?,
             }
         }
         self.end();
+        Ok(())
+    }
+
+    /// Ends the open piece where the `bytes` of the partition's records belong.
+    fn partition_around(&mut self, partition: PartitionData, bytes: usize) -> anyhow::Result<()> {
+        // Tagged fields of any size follow the records. The encodings with null and with empty
+        // records first differ at their length.
+        let (mut null, mut empty) = (BytesMut::new(), BytesMut::new());
+        let partition = partition.with_records(None);
+        partition.encode(&mut null, self.version)?;
+        partition.with_records(Some(Bytes::new())).encode(&mut empty, self.version)?;
+        let before = null.iter().zip(&empty).take_while(|(one, other)| one == other).count();
+        self.open.put_slice(&empty[..before]);
+        self.length(bytes)?;
+        let piece = self.open.split();
+        self.pieces.push(piece);
+        self.open.put_slice(&empty[before + self.empty_length()..]);
         Ok(())
     }
 }
@@ -131,7 +143,7 @@ impl Frame {
 #[cfg(test)]
 mod tests {
     use kafka_protocol::messages::TopicName;
-    use kafka_protocol::messages::fetch_response::{NodeEndpoint, PartitionData};
+    use kafka_protocol::messages::fetch_response::NodeEndpoint;
     use kafka_protocol::protocol::StrBytes;
     use uuid::Uuid;
 
@@ -161,13 +173,20 @@ mod tests {
         let records: [&[u8]; 5] = [b"first", b"", &long, b"inside", b"last"];
         let outside = [(0, 0, 5), (1, 0, 300), (2, 0, 4)]
             .map(|(topic, partition, bytes)| Outside { place: (topic, partition), bytes });
-        for version in 4..=17 {
+        for version in 4..=18 {
             let mut whole = response(&records);
             let mut hollow = response(&[b"", b"", b"", b"inside", b""]);
             if version >= 16 {
                 let endpoint = NodeEndpoint::default().with_port(9);
                 whole.node_endpoints.push(endpoint.clone());
                 hollow.node_endpoints.push(endpoint);
+            }
+            if version >= FIRST_FLEXIBLE {
+                for response in [&mut whole, &mut hollow] {
+                    let partition = &mut response.responses[1].partitions[0];
+                    partition.current_leader.leader_epoch = 3;
+                    partition.unknown_tagged_fields.insert(100, Bytes::from_static(b"cleaned"));
+                }
             }
             let expected = encode_response(version, 42, &whole).unwrap();
             let pieces = encode_split(version, 42, hollow, &outside).unwrap();
