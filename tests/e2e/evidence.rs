@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::thread;
 
+use serde_json::Value;
 use tempfile::TempDir;
 
 /// Number of trailing lines printed from each log.
@@ -54,7 +55,8 @@ impl Drop for TestDir {
     }
 }
 
-/// Formats the failure report: the directory, the tail of each log, and the command to rerun.
+/// Formats the failure report: the directory, the tail of each log, the checks that the latest run
+/// did not pass, and the command to rerun.
 fn printed(test_dir: &Path) -> String {
     let mut text = format!("\nthe run is kept in {}", test_dir.display());
     let mut logs = Vec::new();
@@ -65,6 +67,13 @@ fn printed(test_dir: &Path) -> String {
         let lines: Vec<&str> = content.lines().collect();
         let last = &lines[lines.len().saturating_sub(LAST_LINES)..];
         let _ = write!(text, "\n--- {}\n{}", log.display(), last.join("\n"));
+    }
+    let verdict = fs::read(test_dir.join("latest/verdict.json")).unwrap_or_default();
+    let verdict: Value = serde_json::from_slice(&verdict).unwrap_or_default();
+    for (id, check) in verdict["checks"].as_object().into_iter().flatten() {
+        if check["status"] == "failed" || check["status"] == "inconclusive" {
+            let _ = write!(text, "\n--- {id}: {check}");
+        }
     }
     let command = LAST_COMMAND.with_borrow(Clone::clone);
     if !command.is_empty() {

@@ -129,8 +129,9 @@ impl Need {
         /// One cluster of the in-repo broker in a debug build.
         const CLUSTER_PERCENT: usize = 33;
         let percent = |need: &Self| match need {
-            Self::TwoCores => 200,
-            Self::Kafka | Self::KafkaImage | Self::Maven | Self::Kubernetes => 160,
+            // Cold JVMs that share the host time out more writes than a short run can make up for.
+            Self::TwoCores | Self::Kafka | Self::KafkaImage | Self::Kubernetes => 200,
+            Self::Maven => 160,
             Self::OneCore | Self::Chromium | Self::Seaweedfs => 100,
             Self::Docker | Self::Python => 66,
             _ => CLUSTER_PERCENT,
