@@ -9,12 +9,12 @@ use std::sync::Arc;
 use crate::log::Log;
 
 impl Log {
-    /// Returns a copy of the log's state, in time linear in its segments and epochs.
+    /// Returns a copy of the log's state, which shares its segments.
     pub(crate) fn fork(&self) -> Self {
         Self {
             dir: self.dir.clone(),
             settings: self.settings.clone(),
-            segments: self.segments.iter().map(|(base, segment)| (*base, segment.fork())).collect(),
+            segments: self.segments.clone(),
             epochs: self.epochs.clone(),
             unsynced: self.unsynced.clone(),
             ..*self
@@ -27,15 +27,18 @@ impl Log {
     /// `fork` receives the former segments, because closing a deleted file frees its blocks and must
     /// happen outside the owner's lock.
     pub(crate) fn adopt_head(&mut self, fork: &mut Self) {
-        let Some((active, _)) = fork.segments.pop_last() else { return };
-        let mut tail = self.segments.split_off(&active);
+        let Some((&active, _)) = fork.segments.last() else { return };
         std::mem::swap(&mut self.segments, &mut fork.segments);
-        self.segments.append(&mut tail);
-        let files = |log: &Self| -> BTreeSet<_> {
-            log.segments.values().map(|segment| Arc::as_ptr(&segment.file)).collect()
-        };
-        let deleted = &files(fork) - &files(self);
-        self.unsynced.retain(|file| !deleted.contains(&Arc::as_ptr(file)));
+        for (_, segment) in fork.segments.range(active..) {
+            self.segments.insert(segment.clone());
+        }
+        if !self.unsynced.is_empty() {
+            let files = |log: &Self| -> BTreeSet<_> {
+                log.segments.values().map(|segment| Arc::as_ptr(&segment.file)).collect()
+            };
+            let deleted = &files(fork) - &files(self);
+            self.unsynced.retain(|file| !deleted.contains(&Arc::as_ptr(file)));
+        }
         if fork.start > self.start {
             self.start = fork.start;
             self.epochs.truncate_from_start(fork.start);

@@ -1,6 +1,6 @@
 //! All segments of a partition's log.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -18,6 +18,7 @@ use crate::log::damage::Damage;
 use crate::log::durable_dir;
 use crate::log::file_cache::CachedFile;
 use crate::log::segment::LogSegment;
+use crate::log::segments::Segments;
 use crate::log::{LogError, LogSettings};
 
 /// Suffix of a stray log's directory, as in Kafka.
@@ -32,7 +33,7 @@ pub struct Log {
     pub(super) dir: PathBuf,
     pub(super) settings: LogSettings,
     /// Segments by base offset. Never empty; the last is the active segment.
-    pub(super) segments: BTreeMap<Offset, LogSegment>,
+    pub(super) segments: Segments,
     pub(super) epochs: LeaderEpochCache,
     /// True if the cache has epochs that are not checkpointed. They must be checkpointed before the
     /// next sync, because recovery scans only unsynced batches for epochs.
@@ -124,14 +125,14 @@ impl Log {
 
     /// Bytes of all segments.
     pub(crate) fn size(&self) -> u64 {
-        self.segments.values().map(|segment| segment.size).sum()
+        self.segments.bytes()
     }
 
     pub(super) fn last(&mut self) -> Result<&mut LogSegment, LogError> {
         if self.segments.is_empty() {
             self.begin_segment(self.end)?;
         }
-        match self.segments.values_mut().next_back() {
+        match self.segments.active_mut() {
             Some(segment) => Ok(segment),
             None => Err(LogError::Disk {
                 path: self.dir.clone(),
@@ -293,7 +294,7 @@ impl Log {
         if self.settings.preallocate {
             segment.reserve(self.settings.segment_bytes);
         }
-        self.segments.insert(base, segment);
+        self.segments.insert(segment);
         self.dir_version += 1;
         Ok(())
     }
@@ -398,7 +399,7 @@ impl Log {
     /// Removes the first or last segment durably and returns its size. If several removals shared an
     /// fsync, a power loss could undo only some of them and leave a hole.
     fn remove_segment(&mut self, base: Offset) -> Result<u64, LogError> {
-        let Some(segment) = self.segments.remove(&base) else { return Ok(0) };
+        let Some(segment) = self.segments.remove(base) else { return Ok(0) };
         let bytes = segment.size;
         segment.remove()?;
         self.sync_dir()?;
@@ -431,17 +432,14 @@ impl Log {
         }
         let moves = offset > self.start;
         self.start = offset;
-        let bases: Vec<Offset> = self.segments.keys().copied().collect();
-        let removes_segments = bases.get(1).is_some_and(|second| *second <= offset);
-        if removes_segments && self.is_dir_dirty() {
+        let bases: Vec<Offset> = self.segments.range(..=offset).map(|(base, _)| *base).collect();
+        if bases.len() > 1 && self.is_dir_dirty() {
             // Make new segments durable before deleting old ones. Otherwise a power loss could
             // leave no segment at all, and offsets would be reused.
             self.sync_dir()?;
         }
         for pair in bases.windows(2) {
-            if pair[1] <= offset {
-                self.remove_segment(pair[0])?;
-            }
+            self.remove_segment(pair[0])?;
         }
         if !moves {
             return Ok(());

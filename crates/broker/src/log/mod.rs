@@ -32,6 +32,7 @@
 //! | transaction markers | `marker` |
 //! | validation of produced records | [`validate`] |
 //! | one segment: records, offset index, time index | [`segment`] |
+//! | the segments, shared with forks | `segments` |
 //! | all segments: append, roll, truncate, retention | [`log`] |
 //! | the limit on open segment files | `file_cache` |
 //! | changing files outside the owner's lock | `fork` |
@@ -77,6 +78,7 @@ pub(crate) mod records;
 mod recover;
 mod scan;
 pub mod segment;
+mod segments;
 mod slice;
 mod swap;
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! Log recovery: opening a log, also after an unclean shutdown.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -14,6 +13,7 @@ use crate::log::durable_dir;
 use crate::log::log::Log;
 use crate::log::scan::{bases, end_of, find_epochs, resume, scan};
 use crate::log::segment::{LogSegment, remove_orphaned_indexes};
+use crate::log::segments::Segments;
 use crate::log::{LogError, LogSettings, gaps, swap};
 
 /// The repairs made while opening a log.
@@ -52,9 +52,9 @@ impl Log {
         }
         remove_orphaned_indexes(dir)?;
         swap::recover(dir)?;
-        let mut segments = BTreeMap::new();
+        let mut segments = Segments::default();
         for base in bases(dir)? {
-            segments.insert(base, LogSegment::open(dir, base)?);
+            segments.insert(LogSegment::open(dir, base)?);
         }
         let mut log = Self {
             dir: dir.to_owned(),
@@ -131,7 +131,7 @@ impl Log {
             let next = bases.get(number + 1);
             // A segment that ends at the recovery point may have rolled after the fsync.
             let settled = next.is_some_and(|next| clean || *next < recovery_point);
-            let Some(segment) = self.segments.get_mut(base) else { continue };
+            let Some(segment) = self.segments.get_mut(*base) else { continue };
             if settled && segment.indexes_fit() {
                 if checkpointed.is_empty() {
                     find_epochs(segment, &mut found)?;
@@ -199,7 +199,7 @@ impl Log {
     ) -> Result<Cut, LogError> {
         // Truncate last, so that an interrupted recovery finds the invalid batch again.
         let mut bytes = self.remove_from(base + 1)?;
-        if let Some(segment) = self.segments.get_mut(&base) {
+        if let Some(segment) = self.segments.get_mut(base) {
             bytes += segment.size - position;
             segment.truncate(position)?;
             segment.sync()?;

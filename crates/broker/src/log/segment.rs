@@ -26,7 +26,7 @@ const INDEX_ENTRY: usize = 8;
 const TIME_ENTRY: usize = 12;
 const INDEXES: [&str; 2] = ["index", "timeindex"];
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct LogSegment {
     /// The base offset.
     pub(super) base: Offset,
@@ -101,18 +101,6 @@ impl LogSegment {
             max_timestamp,
             first_timestamp: None,
         })
-    }
-
-    /// Returns a second handle to the same file.
-    pub(super) fn fork(&self) -> Self {
-        Self {
-            dir: self.dir.clone(),
-            file: Arc::clone(&self.file),
-            cuts: Arc::clone(&self.cuts),
-            index: Arc::clone(&self.index),
-            times: Arc::clone(&self.times),
-            ..*self
-        }
     }
 
     /// Returns the largest record timestamp in epoch ms. Falls back to the file's mtime, then to

@@ -59,14 +59,14 @@ impl Log {
         self.sync_dir()?;
         for old in &group.old {
             old.file.retire();
-            self.segments.remove(&old.base);
+            self.segments.remove(old.base);
             self.unsynced.retain(|file| !Arc::ptr_eq(file, &old.file));
         }
         swap_in(&self.dir, &swap, base, end)?;
         let mut segment = LogSegment::open(&self.dir, base)?;
         reindex(&mut segment, self.settings.index_interval_bytes)?;
         segment.replace_indexes()?;
-        self.segments.insert(base, segment);
+        self.segments.insert(segment);
         Ok(())
     }
 }
