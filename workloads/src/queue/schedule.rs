@@ -140,6 +140,10 @@ pub struct PlannedStep {
     pub action: ConsumerAction,
 }
 
+/// After this time, seeks to the beginning become rarer as the logs grow, so that every minute rereads
+/// about as many records.
+const FULL_REREADS_NS: f64 = 120e9;
+
 /// The steps of one consumer, in time order, up to the run's time limit. The first, and each
 /// that follows a crash, is an assign or a subscribe.
 pub struct ConsumerSchedule {
@@ -186,12 +190,13 @@ impl ConsumerSchedule {
         all
     }
 
-    fn setup(&mut self) -> ConsumerAction {
+    fn setup(&mut self, time_ns: u64) -> ConsumerAction {
         let chosen = self.subset();
         if self.subscribes {
             ConsumerAction::Subscribe { topics: chosen }
         } else {
-            let p = self.seek_to_beginning_probability;
+            let growth = (time_ns as f64 / FULL_REREADS_NS).max(1.0);
+            let p = self.seek_to_beginning_probability / growth;
             ConsumerAction::Assign {
                 keys: chosen,
                 seek_to_beginning: self.choice_rng.random_bool(p),
@@ -205,7 +210,7 @@ impl Iterator for ConsumerSchedule {
 
     fn next(&mut self) -> Option<PlannedStep> {
         if let Some(time_ns) = self.setup_at_ns.take() {
-            let action = self.setup();
+            let action = self.setup(time_ns);
             return Some(PlannedStep { time_ns, action });
         }
         let at = |times: &mut iter::Peekable<Poisson>| times.peek().copied().unwrap_or(u64::MAX);
@@ -222,7 +227,7 @@ impl Iterator for ConsumerSchedule {
             ConsumerAction::Crash
         } else if time_ns == reassign {
             self.reassigns.next();
-            self.setup()
+            self.setup(time_ns)
         } else {
             self.polls.next();
             ConsumerAction::Poll
@@ -238,6 +243,21 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn late_hour_rereads_no_more_than_an_early_one() {
+        const HOUR_NS: u64 = 3_600_000 * NS_PER_MS;
+        let mut plan = QueuePlan { time_limit_ms: 4 * 3_600_000, ..QueuePlan::default() };
+        plan.consumer.reassign_every_ms = 100;
+        let number = (0..8).find(|it| !plan.consumer.subscribes(*it)).unwrap();
+        let mut reread_ns = [0_u64; 4];
+        for PlannedStep { time_ns, action } in ConsumerSchedule::new(&plan, 1, number) {
+            if matches!(action, ConsumerAction::Assign { seek_to_beginning: true, .. }) {
+                reread_ns[usize::try_from(time_ns / HOUR_NS).unwrap()] += time_ns;
+            }
+        }
+        assert!((reread_ns[0] / 2..2 * reread_ns[0]).contains(&reread_ns[3]), "{reread_ns:?}");
+    }
     use crate::shared::plan::{ConsumerMode, ConsumerPlan};
 
     fn plans() -> impl Strategy<Value = QueuePlan> {

@@ -47,8 +47,8 @@ pub struct ProbeValue {
     #[serde(flatten)]
     pub state: ReplicaState,
     /// The leader epoch cache as (epoch, start offset), oldest first. If the first entry starts
-    /// after the log start offset, only the latest epochs were queried and earlier offsets are not
-    /// covered.
+    /// after the log start offset, only the latest epochs were queried or recorded, and earlier
+    /// offsets are not covered.
     pub epochs: Vec<(i32, i64)>,
 }
 

@@ -14,6 +14,7 @@ use super::observer::ProbeMethod;
 use super::progress::Progress;
 use super::reactions::Reactions;
 use super::recorder::Recorder;
+use crate::plan::probing::ProbeEvents;
 use crate::scenario::Observers;
 
 pub(super) struct Feedback<'a> {
@@ -21,6 +22,7 @@ pub(super) struct Feedback<'a> {
     pub(super) assignment: Assignment,
     pub(super) cluster: &'a Cluster,
     pub(super) recorder: &'a Recorder,
+    pub(super) probes: ProbeEvents,
     pub(super) reactions: &'a Reactions,
 }
 
@@ -34,8 +36,9 @@ impl Observers for Feedback<'_> {
         let method = ProbeMethod::of(self.cluster.system().capabilities());
         let brokers = self.cluster.nodes().iter().filter(|node| node.role.is_broker());
         let keys = self.cluster.observed_keys();
-        let probes = brokers
-            .map(|node| method.record_replicas(node, &keys, &self.assignment, self.recorder));
+        let probes = brokers.map(|node| {
+            method.record_replicas(node, &keys, &self.assignment, (&self.probes, self.recorder))
+        });
         join_all(probes).await;
     }
 

@@ -20,7 +20,7 @@ use workloads::RecordVerifier;
 use workloads::rng::Stream;
 
 use super::attachment::Assignment;
-use crate::plan::probing::{Probing, seen};
+use crate::plan::probing::{ProbeEvents, Probing};
 
 /// Probe timeout. A paused node never responds.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -86,7 +86,7 @@ impl ProbeMethod {
         node: &NodeSpec,
         keys: &[Key],
         assignment: &Assignment,
-        recorder: &dyn Record,
+        (events, recorder): (&ProbeEvents, &dyn Record),
     ) {
         let (asked_ns, own_id) = (recorder.now_ns(), node.name.id().cast_signed());
         let is_reassigned = |replica: &Replica| {
@@ -97,7 +97,7 @@ impl ProbeMethod {
         match self.read_replicas(node, keys).await {
             Ok(found) => {
                 for replica in found.into_iter().filter(|it| !is_reassigned(it)) {
-                    recorder.record(seen(node, asked_ns, replica));
+                    recorder.record(events.event(node, asked_ns, replica));
                 }
             }
             Err(error) => debug!("replica probe of {} failed: {error}", node.name),
@@ -145,6 +145,7 @@ pub struct Observer {
     node: NodeSpec,
     probing: Probing,
     method: ProbeMethod,
+    events: ProbeEvents,
     keys: Arc<[Key]>,
     /// `keys`, and the partitions of which only the replicas are probed.
     probed_keys: Arc<[Key]>,
@@ -175,6 +176,7 @@ impl Observer {
             node,
             probing,
             method,
+            events: ProbeEvents::default(),
             probed_keys: Arc::clone(&keys),
             keys,
             lane_topics: Vec::new(),
@@ -282,7 +284,8 @@ impl Observer {
     }
 
     async fn probe(&mut self, replica_keys: &[Key], recorder: &dyn Record) {
-        self.method.record_replicas(&self.node, replica_keys, &self.assignment, recorder).await;
+        let output = (&self.events, recorder);
+        self.method.record_replicas(&self.node, replica_keys, &self.assignment, output).await;
         let mut served = self.fetch(recorder, true).await;
         // Repeat a suspicious fetch immediately, so that a second response can confirm it.
         if served.iter().any(FetchValue::is_suspicious) {

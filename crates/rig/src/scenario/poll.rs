@@ -15,7 +15,7 @@ use nemesis::{Condition, StepError};
 use tokio::time::sleep;
 
 use super::condition::{Backlog, ReplicaOffsets, Sample, closeness, mismatch};
-use crate::plan::probing::seen;
+use crate::plan::probing::ProbeEvents;
 
 /// Poll interval.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -167,8 +167,10 @@ impl Poller<'_> {
         let (asked_ns, keys) = (self.recorder.now_ns(), slice::from_ref(key));
         let reported = replicas_by_protocol(node, keys, OFFSETS_TIMEOUT).await.unwrap_or_default();
         if self.cluster.replication() == Replication::Isr {
+            // Through the protocol, a probe finds only the latest epochs.
+            let events = ProbeEvents::default();
             for replica in &reported {
-                self.recorder.record(seen(node, asked_ns, replica.clone()));
+                self.recorder.record(events.event(node, asked_ns, replica.clone()));
             }
         } else if reported.is_empty() {
             let ends = offsets(node, keys, LogOffset::HighWatermark).await.unwrap_or_default();
