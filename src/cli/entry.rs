@@ -11,9 +11,10 @@ use rig::plan::secrets;
 use rig::process::exit::{Exit, Failure};
 use rig::process::parent::end_with_parent;
 use rig::process::screen;
+use rig::run::early_checks;
 use rig::systems::{allow_pulls_for_plans, set_own_commit};
 
-use super::{COMMIT, Cli, commands, help, supervisor, tips};
+use super::{COMMIT, Cli, commands, guardian, help, supervisor, tips};
 
 /// The flags with which a command downloads nothing.
 const PREVIEW_FLAGS: [&str; 3] = ["--dry-run", "--print-plan", "--print-scenario"];
@@ -42,13 +43,21 @@ pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> Ex
     cluster::run_launcher_if_requested();
     cluster::run_reaper_if_requested();
     cluster::serve_disk_image_if_requested();
-    let result = if supervisor::is_requested() {
-        supervisor::supervise()
-    } else if std::env::args_os().nth(1).is_some_and(|argument| argument == AGENT_ARGUMENT) {
-        run_agent().map(|()| Exit::Valid).map_err(Failure::unavailable)
-    } else {
-        end_with_parent();
-        hide_credentials_in_arguments().and_then(|()| program())
+    let result = match &std::env::args_os().skip(1).collect::<Vec<_>>()[..] {
+        [role, ..] if role == supervisor::ARGUMENT => supervisor::supervise(),
+        [role, ..] if role == AGENT_ARGUMENT => {
+            run_agent().map(|()| Exit::Valid).map_err(Failure::unavailable)
+        }
+        [role, results, owner] if role == guardian::ARGUMENT => {
+            guardian::take_over(results.as_ref(), &owner.to_string_lossy())
+        }
+        [role, history] if role == early_checks::ARGUMENT => early_checks::serve(history.as_ref())
+            .map(|()| Exit::Valid)
+            .map_err(|error| Failure::internal(error.to_string())),
+        _ => {
+            end_with_parent();
+            hide_credentials_in_arguments().and_then(|()| program())
+        }
     };
     screen::drain();
     match result {

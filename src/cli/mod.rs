@@ -14,6 +14,7 @@ mod custom_test;
 mod entry;
 mod findings;
 mod given;
+mod guardian;
 mod help;
 mod histories;
 mod hooks;

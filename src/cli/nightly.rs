@@ -48,9 +48,10 @@ pub(crate) struct NightlyArgs {
     /// Name the suite's own builds in reports, e.g. by their commit.
     #[arg(long, value_name = "TEXT")]
     pub(crate) build_label: Option<String>,
-    /// Disk quota for runs that did not pass, and for the builds that are kept for bisection.
+    /// Disk quota for the stored runs, and for the builds that are kept for bisection.
     ///
-    /// Shared by all nightlies. Runs with only known findings are evicted first, then the oldest.
+    /// Shared by all nightlies. Passed runs are evicted first, then those with only known findings,
+    /// then the oldest.
     /// The builds take at most half.
     #[arg(long, default_value = "10GiB", value_name = "SIZE", value_parser = size)]
     pub(crate) keep: u64,
@@ -131,7 +132,7 @@ pub(crate) struct MergeArgs {
     /// Merge the night with this seed (default: the night of the newest shard).
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
-    /// Disk quota for runs that did not pass, shared by all nightlies.
+    /// Disk quota for the stored runs, shared by all nightlies.
     #[arg(long, default_value = "10GiB", value_name = "SIZE", value_parser = size)]
     pub(crate) keep: u64,
     /// Store the merged night in DIR/nightly, and compare it with the nights there.

@@ -37,7 +37,7 @@ use tracing::{debug, error, info, warn};
 use super::credentials::Credentials;
 
 /// The first argument of a supervisor. An environment variable would be inherited by its hooks.
-const ARGUMENT: &str = "--supervise-run";
+pub(super) const ARGUMENT: &str = "--supervise-run";
 /// The wait before each attempt to clean up. A broker that was just healed needs time to start.
 const CLEANUP_DELAYS_S: [u64; 7] = [0, 1, 2, 4, 8, 16, 32];
 
@@ -142,11 +142,6 @@ fn report_cleanup(run: &RunDir, problems: &[String]) {
         warn!("{problem}");
     }
     warn!("to try again, run `highwater heal --cleanup {}`", shell_path(&near(run.path())));
-}
-
-/// Returns true if a rig started this process as its supervisor.
-pub(super) fn is_requested() -> bool {
-    env::args_os().nth(1).is_some_and(|argument| argument == ARGUMENT)
 }
 
 /// Waits for the rig to end, and restores the cluster unless the rig has.

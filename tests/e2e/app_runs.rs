@@ -106,8 +106,8 @@ fn run(dir: &TestDir, dropped_suffix: &str, flags: &[&str], exit_code: i32) -> V
     let (app, results) = (file.to_string_lossy(), dir.path().to_string_lossy());
     let output = highwater(&[&["test", "--app", &app, "--results", &results], flags].concat());
     assert_eq!(output.status.code(), Some(exit_code), "{}", output_text(&output));
-    for name in ["app1/logs/stdout.log", "history.jsonl"] {
-        let text = fs::read_to_string(dir.path().join("latest").join(name)).unwrap();
+    let log = fs::read_to_string(dir.path().join("latest/app1/logs/stdout.log")).unwrap();
+    for (name, text) in [("log", log), ("history", crate::driver::history_text(dir.path()))] {
         assert!(text.contains("using [hidden]") && !text.contains(PASSWORD), "{name}");
     }
     json(dir.path(), "verdict.json")["ledger"]["application"].take()

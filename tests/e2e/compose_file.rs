@@ -162,7 +162,7 @@ fn isolation() {
         |name: &str| fs::read_to_string(results.path().join("latest").join(name)).expect(name);
     assert!(stored("n3/logs/stdout.log").contains("connecting with [hidden]"));
     assert!(!stored("test.json").contains("hunter2222"));
-    assert!(!stored("history.jsonl").contains(&team.file()));
+    assert!(!crate::driver::history_text(results.path()).contains(&team.file()));
     assert_eq!((team.state(), leftovers()), (state.clone(), String::new()));
 
     let results = TestDir::new();

@@ -170,6 +170,13 @@ pub(crate) fn json(results: &Path, file: &str) -> Value {
     serde_json::from_str(&text).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
 }
 
+/// Returns the history of the latest run, which may be compressed.
+pub(crate) fn history_text(results: &Path) -> String {
+    let path = rig::run::store::RunDir::open(results.join("latest")).history();
+    let file = fs::File::open(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
+    std::io::read_to_string(history::decoded(file).expect("a history").0).expect("text")
+}
+
 /// Lists the processes whose command line contains `text`.
 pub(crate) fn processes_naming(text: &str) -> Vec<String> {
     let entries = fs::read_dir("/proc").expect("/proc can be listed");

@@ -84,6 +84,10 @@ pub(crate) fn case(system: &str, backend: &str, phase: Phase, signal: Signal) {
             "{}",
             output_text(&checked)
         );
+        if signal == SIGKILL {
+            assert!(text.contains("the rig has died; the verdict is unknown"), "{text}");
+            assert_eq!(json(&results, "verdict.json")["checkers"]["rig"]["valid"], "unknown");
+        }
         assert!(json(&results, "test.json")["plan"]["seed"].is_u64());
     }
     nothing_is_left(backend, &results.to_string_lossy(), &before);

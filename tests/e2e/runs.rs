@@ -38,8 +38,9 @@ pub(crate) fn valid_and_recheck_agrees(system: &str, backend: &str) {
         replicas_were_probed(results.path());
     }
 
-    let later =
-        highwater(&["check", &results.path().join("latest").to_string_lossy(), "--format", "json"]);
+    // The history of a valid run is compressed, but commands take its former name.
+    let history = results.path().join("latest/history.jsonl");
+    let later = highwater(&["check", &history.to_string_lossy(), "--format", "json"]);
     assert_eq!(later.status.code(), Some(0), "{}", output_text(&later));
     let judged: Value = serde_json::from_slice(&later.stdout).expect("JSON");
     assert_eq!(judged, verdict, "`check` and the run disagree on the verdict");
@@ -173,7 +174,7 @@ fn faults_were_injected_and_affected_clients(verdict: &Value) {
 
 /// Asserts that the observer probed each node directly and saw it lead a partition.
 fn replicas_were_probed(results: &Path) {
-    let history = fs::read_to_string(results.join("latest/history.jsonl")).expect("a history");
+    let history = crate::driver::history_text(results);
     let events = history.lines().filter(|line| line.contains(r#""f":"probe""#));
     let seen: Vec<Value> =
         events.map(|line| serde_json::from_str(line).expect("an event")).collect();
@@ -194,7 +195,7 @@ fn files_are_complete(results: &Path) {
     assert_eq!(test["effective_settings"]["n2"]["node.id"]["value"], "2");
     assert!(test["ready_ms"].as_u64().expect("a number") > 0);
     for file in [
-        "history.jsonl",
+        "history.jsonl.zst",
         "nemesis.log",
         "driver.log",
         "n1/logs/stdout.log",

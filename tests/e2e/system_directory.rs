@@ -46,7 +46,7 @@ pub(crate) fn described_system_runs_but_is_not_replayed_implicitly() {
     assert_eq!(json(dir.path(), "verdict.json")["checks"]["disks"]["status"], "skipped");
 
     let history = format!("{results}/shared.jsonl");
-    fs::copy(format!("{results}/latest/history.jsonl"), &history).expect("copy the history");
+    fs::write(&history, crate::driver::history_text(results.as_ref())).expect("copy the history");
     for input in [history, format!("{results}/latest")] {
         assert!(run(&["replay", &input, "--anomaly=lost-write"], 64).contains("--system"));
         run(&["replay", &input, "--print-scenario", "--system", &system], 0);
@@ -72,7 +72,7 @@ advertised.listeners = "CLIENT://{{address}}:19092""#;
         "--rate=100",
     ]);
     assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
-    let history = fs::read_to_string(format!("{results}/latest/history.jsonl")).expect("a history");
+    let history = crate::driver::history_text(results.as_ref());
     assert!(history.contains(r#""brokers":{"n7":42}"#));
     let checks = &json(dir.path(), "verdict.json")["checks"];
     for check in ["recovery.library-writes", "recovery.library-reads"] {
@@ -172,7 +172,7 @@ prepare = [["test", "-e", "../service-store/set-up"]]{MANIFEST}{}"#,
     assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
     let read = |file: &str| fs::read_to_string(format!("{results}/latest/{file}")).expect(file);
     assert!(read("service-store/config/store.properties").contains(&read("n7/config/store.txt")));
-    let history = read("history.jsonl");
+    let history = crate::driver::history_text(results.as_ref());
     let events = |outcome: &str| {
         let outcome = format!(r#""outcome":"{outcome}""#);
         history.lines().filter(|line| line.contains(&outcome) && line.contains("service-")).count()

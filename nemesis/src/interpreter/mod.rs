@@ -134,6 +134,8 @@ struct Signals {
     has_ended: bool,
     is_interrupted: bool,
     has_completed_cycle: bool,
+    /// The kinds of block that have yet to run to their end.
+    remaining_blocks: usize,
     /// The IDs of the faults whose steps have started.
     started: BTreeSet<u64>,
 }
@@ -238,7 +240,10 @@ impl<'a> Interpreter<'a> {
         let reactions = self.workload.take_reactions();
         let ended = self.runner.episode.replace(Some(Episode::default()));
         if let Some(line) = ended.and_then(|it| it.describe(reactions)) {
-            info!(target: "nemesis", "{line}");
+            match self.signals.borrow().remaining_blocks {
+                0 => info!(target: "nemesis", "{line}"),
+                count => info!(target: "nemesis", "{line} ({count} to go)"),
+            }
         }
     }
 
@@ -344,6 +349,10 @@ impl<'a> Interpreter<'a> {
 
     async fn complete_block(&self, steering: &mut Steering) {
         steering.complete_block();
+        if !steering.completed().is_empty() {
+            let remaining = steering.completed().values().filter(|it| !**it).count();
+            self.signals.send_modify(|it| it.remaining_blocks = remaining);
+        }
         if steering.has_completed_cycle() && !self.signals.borrow().has_completed_cycle {
             self.signals.send_modify(|it| it.has_completed_cycle = true);
             // A track that waits for the cycle may end the program before another block starts.

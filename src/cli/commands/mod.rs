@@ -29,6 +29,7 @@ pub(super) mod test;
 mod track_record;
 mod watch;
 
+use std::path::Path;
 use std::process::ExitStatus;
 
 use ::cluster::namespaces::sandbox;
@@ -36,6 +37,7 @@ use rig::plan::system::BackendKind;
 use rig::process::console::print_notice;
 use rig::process::exit::{Exit, Failure};
 
+use crate::cli::guardian::{Guardian, store_verdict};
 use crate::cli::{Cli, Command};
 
 /// Runs the selected command. On error, the [`Failure`] carries the exit code.
@@ -96,6 +98,21 @@ where
     I: Future<Output = Result<Exit, Failure>>,
 {
     in_two_processes_with(backend, outside, inside, exit_of)
+}
+
+/// Like [`in_two_processes`], and stores the verdict of a run in `results` whose rig dies.
+fn in_guarded_processes<I>(
+    (backend, results): (BackendKind, &Path),
+    outside: impl FnOnce() -> Result<(), Failure>,
+    inside: impl FnOnce() -> I,
+) -> Result<Exit, Failure>
+where
+    I: Future<Output = Result<Exit, Failure>>,
+{
+    let guardian = Guardian::start(results);
+    in_two_processes_with(backend, outside, inside, |status| {
+        guardian.abandoned_run(status).map_or_else(|| exit_of(status), |run| store_verdict(&run))
+    })
 }
 
 /// Like [`in_two_processes`], but `ended` turns the child's status into the result. It cannot start

@@ -15,6 +15,7 @@ use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use rig::process::quoting::sanitized;
 use rig::process::text_file::written_text;
+use rig::run::crash::Marker;
 use rig::run::store::{RunDir, TestFile, can_store_in, newest, read_json};
 use rig::run::{Ended, prepare, run_test};
 use rig::scenario::{
@@ -152,7 +153,7 @@ fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
         download()?;
         return super::runtime()?.block_on(play());
     }
-    super::in_two_processes(backend, download, play)
+    super::in_guarded_processes((backend, &args.results), download, play)
 }
 
 /// Returns the parts of `plan` that decide what is downloaded or built.
@@ -250,6 +251,7 @@ impl Batch<'_> {
     async fn play(&mut self, index: usize) -> Result<(), Failure> {
         let (plan, name) = (&self.plans[index], &self.results[index].scenario);
         let run_dir = RunDir::create(&self.args.results, &plan.name)?;
+        let _marker = Marker::create(&run_dir);
         self.console
             .log_into(run_dir.path())
             .map_err(|error| Failure::internal(format!("failed to create driver.log: {error}")))?;

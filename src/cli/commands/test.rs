@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
-use std::process::ExitStatus;
 
 use anyhow::Context as _;
 use campaign::CoverageFiles;
@@ -12,7 +10,6 @@ use checkers::Validity;
 use checkers::Verdict;
 use cluster::namespaces::sandbox;
 use nemesis::hooks::Journal;
-use nix::sys::signal::Signal;
 use report::explain::{Diagnosed, diagnose_run};
 use report::page::leave_page;
 use report::terminal::run_report;
@@ -22,9 +19,9 @@ use rig::plan::resolve::resolve;
 use rig::process::console::{Console, print_notice};
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
-use rig::process::parent::PARENT;
+use rig::process::parent::is_one_of_many;
 use rig::run::compatibility::fits_wire_client;
-use rig::run::crash::{Marker, Survivor};
+use rig::run::crash::{Death, Marker};
 use rig::run::extensions::Extensions;
 use rig::run::hooks::{Faults, HookSource, require_healed};
 use rig::run::judge::judge;
@@ -36,6 +33,7 @@ use serde_json::Value as Json;
 use tracing::{info, warn};
 
 use super::repetition::Repetition;
+use crate::cli::guardian::Guardian;
 use crate::cli::hooks::{announce_faults, plan_faults, time_pod_faults};
 use crate::cli::pods::map_pods;
 use crate::cli::supervisor::Supervised;
@@ -69,7 +67,7 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
     let is_chosen = args.plan.is_some() || args.patch.workload.client.is_some();
     // A campaign expects one run of each command.
     let may_repeat = !is_chosen
-        && std::env::var_os(PARENT).is_none()
+        && !is_one_of_many()
         && !sandbox::is_inside()
         && plan.cluster.system.definition().needs_discovery()
         && fits_wire_client(&plan);
@@ -172,31 +170,24 @@ fn run_plan_or(
 ) -> Result<Exit, Failure> {
     can_store_in(options.results)?;
     rig::run::client_driver::prepare(&plan.client, &plan.cluster)?;
+    let guardian = Guardian::start(options.results);
     if options.extensions.attachment.is_some() {
         super::raise_open_file_limit();
         return super::runtime()?.block_on(run(options, plan));
     }
     let cluster = plan.cluster.clone();
-    let (outside, survivor) = (|| prepare(&cluster).map(drop), Survivor::this_process());
-    let ended = |status| match crash_signal(status)
-        .and_then(|signal| survivor.record_crash(options.results, signal.as_str()))
-    {
-        Some(run_dir) => on_crash(&run_dir),
-        None => super::exit_of(status),
+    let outside = || prepare(&cluster).map(drop);
+    let ended = |status| match (guardian.abandoned_run(status), Death::of(status)) {
+        (Some(run_dir), Death::Crash(_)) => on_crash(&run_dir),
+        (Some(run_dir), _) => conclude_crashed(&run_dir, options),
+        (None, _) => super::exit_of(status),
     };
     super::in_two_processes_with(cluster.backend, outside, || run(options, plan), ended)
 }
 
-/// Returns the signal of a process that died of its own fault, and was not killed by another.
-fn crash_signal(status: ExitStatus) -> Option<Signal> {
-    use Signal::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV};
-    let signal = Signal::try_from(status.signal()?).ok()?;
-    [SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV].contains(&signal).then_some(signal)
-}
-
 fn conclude_crashed(run_dir: &RunDir, options: &RunOptions<'_>) -> Result<Exit, Failure> {
     let console = begin_console(run_dir, options)?;
-    warn!("the rig has crashed; checking the history that it left");
+    warn!("the rig has died; checking the history that it left");
     let verdict = judge(&run_dir.history(), &options.extensions.checkers)?;
     conclude(run_dir, &run_dir.read_test()?, &verdict, options, &console)
 }
@@ -300,7 +291,7 @@ async fn run_in(
         return Ok(Exit::Unknown);
     };
     // A campaign analyzes all its runs together.
-    if test.plan.cluster.coverage && std::env::var_os(PARENT).is_none() {
+    if test.plan.cluster.coverage && !is_one_of_many() {
         let files = CoverageFiles::of(run_dir.path());
         files.add(run_dir.path());
         match files.executed(&jars) {
@@ -323,7 +314,8 @@ fn conclude(
     let known = known_of(run_dir, verdict);
     leave_page(run_dir, verdict, &known);
     let known = known.notices;
-    if !test.plan.keep_data && verdict.valid == Validity::True {
+    let is_dispensable = !test.plan.keep_data && verdict.valid == Validity::True;
+    if is_dispensable {
         run_dir.remove_data();
     }
     match options.output.format {
@@ -342,6 +334,13 @@ fn conclude(
                 options.output.verbose > 0,
             ))?;
         }
+    }
+    // A campaign decides which of its runs to keep.
+    if is_dispensable
+        && !is_one_of_many()
+        && let Err(error) = campaign::compress(run_dir.path(), None)
+    {
+        warn!("cannot compress the history: {error}");
     }
     Ok(verdict.valid.into())
 }

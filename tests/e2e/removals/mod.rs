@@ -150,7 +150,7 @@ impl Case {
         let proven = anomalies.iter().filter(|it| it.1["valid"] == false).map(|it| it.0.as_str());
         assert_eq!(proven.collect::<Vec<_>>(), self.expected_anomalies(), "{self}: {text}");
 
-        let history = fs::read_to_string(dir.join("latest/history.jsonl")).unwrap();
+        let history = crate::driver::history_text(dir);
         let is_skipped = |check: &str| verdict["checks"][check]["status"] == "skipped";
         for (check, input) in INPUTS {
             assert!(is_skipped(check) || history.contains(input), "{self}: {check} is blind");

@@ -218,7 +218,11 @@ impl Entry {
     }
 
     pub(super) fn priority(&self) -> Priority {
-        if self.outcome == Outcome::Known { Priority::Low } else { Priority::Normal }
+        match self.outcome {
+            Outcome::Passed => Priority::Passed,
+            Outcome::Known => Priority::Low,
+            _ => Priority::Normal,
+        }
     }
 
     /// Returns the directory that shows the most severe finding, relative to the night's.

@@ -29,7 +29,7 @@ use crate::directories::subdirectories;
 use crate::findings::{Register, Tracked};
 use crate::result::{Assessment, Evidence, Finding, Outcome, RunRecord, command_line, labels};
 use crate::rounds::{Goal, Search, last_round};
-use crate::runner::{Archive, Job, Runner, Shard, Timeout, default_jobs, strip};
+use crate::runner::{Archive, Job, Runner, Shard, Timeout, default_jobs};
 
 /// The minimum free disk space required to start a run. A run can use several hundred MB.
 const MIN_FREE_BYTES: u64 = 2 << 30;
@@ -223,11 +223,7 @@ pub(super) async fn run(
         };
         let entry =
             Triage::new(&night.manifest, &done, &night.nights).apply(&night.register, &entry);
-        if entry.outcome == Outcome::Passed {
-            strip(&dir);
-        } else {
-            archive.keep(&dir, entry.priority()).await;
-        }
+        archive.keep(&dir, entry.priority()).await;
         entry.write(&dir)?;
         agenda.record(planned.case, entry.outcome, entry.assessment.has_rig_failed());
         done.push(entry);

@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 use tracing::warn;
 
 use crate::result::{Outcome, RunRecord};
-use crate::runner::{OUTPUT_FILE, compress, copy_tree, free_bytes, strip};
+use crate::runner::{OUTPUT_FILE, compress, copy_tree, free_bytes, strip, strip_to_histories};
 
 /// A night's own directory under `--scratch`, which is removed on drop.
 #[derive(Debug)]
@@ -66,12 +66,14 @@ fn move_files(source: &Path, target: &Path, has_passed: bool) -> Result<()> {
         let _ = fs::remove_dir_all(target);
         copy_tree(source, target)
     };
+    if has_passed {
+        strip_to_histories(source);
+    }
     // Compress even after the budget, because a copy would fill the holes of the disk images.
-    let is_copied = !has_passed
-        && compress(source, None)
-            .and_then(|()| copy())
-            .inspect_err(|error| warn!("keeping only the verdict of {}: {error}", target.display()))
-            .is_ok();
+    let is_copied = compress(source, None)
+        .and_then(|()| copy())
+        .inspect_err(|error| warn!("keeping only the verdict of {}: {error}", target.display()))
+        .is_ok();
     if !is_copied {
         strip(source);
         copy().with_context(|| format!("cannot store the run in {}", target.display()))?;
@@ -96,7 +98,8 @@ mod tests {
             assert_eq!(fs::read_to_string(target.join(OUTPUT_FILE)).unwrap(), hint(&target));
             assert!(target.join("verdict.json").exists());
             assert!(!source.exists() && !target.join("n1/data").exists());
-            for file in ["history.jsonl.zst", "n1/data.tar.zst", "n1/log"] {
+            assert!(target.join("history.jsonl.zst").exists());
+            for file in ["n1/data.tar.zst", "n1/log"] {
                 assert_eq!(target.join(file).exists(), !has_passed, "{file}");
             }
         }

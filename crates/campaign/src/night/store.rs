@@ -18,7 +18,6 @@ use crate::directories::subdirectories;
 use crate::findings::Register;
 use crate::known::{Issue, KnownIssues};
 use crate::migrate::NIGHT;
-use crate::result::Outcome;
 use crate::runner::{Archive, Shard};
 use crate::stored_file;
 
@@ -214,12 +213,12 @@ impl<'a> Store<'a> {
         nights.iter().take(NIGHTS_BEFORE).map(|(dir, _)| entries(dir)).collect()
     }
 
-    /// Returns the archive of the stored runs that did not pass, evicting those over the quota.
+    /// Returns the archive of the stored runs, evicting those over the quota.
     pub fn archive(&self, quota_bytes: u64) -> Result<Archive, Failure> {
         let mut archive = Archive::new(quota_bytes);
         for night in subdirectories(&self.results.join(self.name())) {
             let all = [entries(&night)?, attempts(&night)?];
-            for entry in all.iter().flatten().filter(|entry| entry.outcome != Outcome::Passed) {
+            for entry in all.iter().flatten() {
                 archive.track(&night.join(&entry.run), entry.priority());
             }
         }

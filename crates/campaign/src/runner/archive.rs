@@ -1,4 +1,4 @@
-//! Keeps the runs that did not pass, compressed and within a disk quota.
+//! Keeps runs compressed and within a disk quota.
 
 use std::fmt;
 use std::io;
@@ -10,11 +10,16 @@ use rig::run::store::near;
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
-use super::artifacts::{artifact_bytes, compress, strip};
+use super::artifacts::{artifact_bytes, compress, strip, strip_to_histories};
+
+/// Passed runs take at most this fraction of the quota, so that a night's upload stays small.
+const PASSED_DIVISOR: u64 = 4;
 
 /// The eviction order: the lowest priority first, and within a priority the oldest run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Priority {
+    /// Only its histories are kept, for a corrected checker. Its eviction is not reported.
+    Passed,
     Low,
     Normal,
     High,
@@ -69,6 +74,9 @@ impl Archive {
 
     /// Compresses the run in `dir` and counts it against the quota.
     pub(crate) async fn keep(&mut self, dir: &Path, priority: Priority) {
+        if priority == Priority::Passed {
+            strip_to_histories(dir);
+        }
         let (owned, deadline) = (dir.to_owned(), self.deadline);
         if let Ok(Err(error)) = spawn_blocking(move || compress(&owned, deadline)).await
             && error.kind() != io::ErrorKind::TimedOut
@@ -85,9 +93,15 @@ impl Archive {
             let index = self.kept.partition_point(|run| run.priority <= priority);
             self.kept.insert(index, Kept { dir: dir.to_owned(), bytes, priority });
         }
-        while self.kept.iter().map(|run| run.bytes).sum::<u64>() > self.quota_bytes {
+        while self.bytes_up_to(Priority::High) > self.quota_bytes
+            || self.bytes_up_to(Priority::Passed) > self.quota_bytes / PASSED_DIVISOR
+        {
             self.evict("the --keep quota is exceeded");
         }
+    }
+
+    fn bytes_up_to(&self, priority: Priority) -> u64 {
+        self.kept.iter().take_while(|run| run.priority <= priority).map(|run| run.bytes).sum()
     }
 
     /// Evicts runs until the file system of `root` has `min_free_bytes` available. The first run
@@ -97,8 +111,7 @@ impl Archive {
     /// Evicting cannot free enough space. Nothing is evicted in that case.
     pub(crate) fn reserve(&mut self, root: &Path, min_free_bytes: u64) -> Result<(), DiskFull> {
         let Some(mut free_bytes) = free_bytes(root) else { return Ok(()) };
-        let evictable = self.kept.iter().filter(|run| run.priority < Priority::High);
-        if free_bytes + evictable.map(|run| run.bytes).sum::<u64>() < min_free_bytes {
+        if free_bytes + self.bytes_up_to(Priority::Normal) < min_free_bytes {
             return Err(DiskFull { root: root.to_owned(), free_bytes });
         }
         while free_bytes < min_free_bytes {
@@ -114,10 +127,12 @@ impl Archive {
 
     /// Evicts the first kept run and returns the number of bytes freed.
     fn evict(&mut self, reason: &str) -> u64 {
-        let Kept { dir, bytes, .. } = self.kept.remove(0);
-        warn!("evicting the history, logs and data of {}: {reason}", near(&dir).display());
+        let Kept { dir, bytes, priority } = self.kept.remove(0);
         strip(&dir);
-        self.evicted.push(dir);
+        if priority > Priority::Passed {
+            warn!("evicting the history, logs and data of {}: {reason}", near(&dir).display());
+            self.evicted.push(dir);
+        }
         bytes
     }
 }
@@ -139,6 +154,21 @@ mod tests {
         assert_eq!(archive.into_evicted(), [runs[2].clone(), runs[1].clone()]);
         assert!(runs.iter().all(|run| run.join("verdict.json").exists()));
         assert_eq!(runs.map(|run| run.join("history.jsonl").exists()), [true, false, false, true]);
+    }
+
+    #[tokio::test]
+    async fn latest_passed_runs_keep_their_histories_in_a_quarter_of_the_quota() {
+        let root = tempfile::tempdir().unwrap();
+        let runs = ["a", "b", "c"].map(|name| stored_run(root.path(), name));
+        let mut archive = Archive::new(u64::MAX);
+        archive.keep(&runs[0], Priority::Passed).await;
+        archive.quota_bytes = 8 * artifact_bytes(&runs[0]);
+        for run in &runs[1..] {
+            archive.keep(run, Priority::Passed).await;
+            assert!(!run.join("n1").exists());
+        }
+        assert_eq!(runs.map(|run| run.join("history.jsonl.zst").exists()), [false, true, true]);
+        assert!(archive.into_evicted().is_empty());
     }
 
     #[tokio::test]

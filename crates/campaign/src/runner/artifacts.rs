@@ -19,12 +19,21 @@ const BLOCK_BYTES: u64 = 512;
 
 /// Removes everything under `dir` except plans, verdicts and console output.
 pub(crate) fn strip(dir: &Path) {
+    strip_except(dir, &[]);
+}
+
+/// Like [`strip`], but keeps what a later checker needs.
+pub(crate) fn strip_to_histories(dir: &Path) {
+    strip_except(dir, &["history.jsonl", "history.jsonl.zst"]);
+}
+
+fn strip_except(dir: &Path, kept: &[&str]) {
     for entry in entries(dir) {
         if is_dir(&entry) {
-            strip(&entry.path());
+            strip_except(&entry.path(), kept);
             // Ignore the error: a directory that still holds a summary file must stay.
             let _ = fs::remove_dir(entry.path());
-        } else if is_artifact(&entry) {
+        } else if is_artifact(&entry) && !kept.iter().any(|name| entry.file_name() == *name) {
             let _ = fs::remove_file(entry.path());
         }
     }
@@ -71,7 +80,7 @@ pub(crate) fn artifact_bytes(dir: &Path) -> u64 {
 ///
 /// # Errors
 /// A file could not be compressed before `deadline`. It is left unchanged.
-pub(crate) fn compress(dir: &Path, deadline: Option<Instant>) -> io::Result<()> {
+pub fn compress(dir: &Path, deadline: Option<Instant>) -> io::Result<()> {
     let mut subdirs = entries(dir).filter(is_dir).map(|entry| entry.path());
     if !dir.join("test.json").exists() {
         return subdirs.try_for_each(|subdir| compress(&subdir, deadline));

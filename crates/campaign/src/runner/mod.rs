@@ -39,7 +39,8 @@ mod throttle;
 
 pub(crate) use archive::Archive;
 pub(crate) use archive::{Priority, free_bytes};
-pub(crate) use artifacts::{SCENARIO_FILE, compress, copy_tree, strip};
+pub use artifacts::compress;
+pub(crate) use artifacts::{SCENARIO_FILE, copy_tree, strip, strip_to_histories};
 #[cfg(test)]
 pub(crate) use assess::Assessed;
 pub(crate) use assess::assess;

@@ -1,18 +1,20 @@
-//! Gives a verdict to a run whose driver has crashed.
+//! Finds and completes the history of a run whose rig has died.
 //!
-//! librdkafka runs in the rig, so a response that it cannot handle ends the whole sandbox. The
-//! process outside survives. It finds the run by a marker with its own identity, and appends the
-//! crash to the history as a failure of the client. The checkers then keep the safety violations that
-//! the history proves, and otherwise return unknown.
+//! Until a run has ended, its directory has a marker. That names the *owner*, which is the process that
+//! the user started, and the rig holds a lock on it. A process that survives the rig finds the run by its
+//! owner, waits for the lock, and appends the death to the history. The checkers then keep the safety
+//! violations that the history proves, and otherwise return unknown.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _};
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 
 use cluster::namespaces::sandbox;
-use history::Event;
-use history::ObserverEvent;
 use history::client::ClientValue;
+use history::{Event, ObserverEvent, RigFailureValue};
+use nix::sys::signal::Signal;
 use serde::Deserialize;
 
 use super::store::{self, RunDir};
@@ -21,47 +23,87 @@ const MARKER: &str = "driver.pid";
 const ADVICE: &str = "A response that it cannot handle is the usual cause. For a system with a \
     system.toml, --client wire runs without it, and reports responses that are malformed.";
 
-/// Marks a run as that of this sandbox, until it is dropped.
-pub struct Marker(PathBuf);
+/// Returns the identity of this run's owner. Call it before a sandbox replaces `/proc`.
+pub fn owner() -> String {
+    let pid = std::process::id();
+    match sandbox::outer_pid().zip(sandbox::outer_start_ticks()).filter(|_| sandbox::is_inside()) {
+        Some((pid, ticks)) => format!("{pid} {ticks}"),
+        None => format!("{pid} {}", cluster::start_ticks(pid).unwrap_or_default()),
+    }
+}
+
+/// Marks a run as unfinished, until it is dropped other than by a panic.
+pub struct Marker {
+    path: PathBuf,
+    _locked: File,
+}
 
 impl Marker {
-    /// Returns `None` outside a sandbox, or if the file cannot be written.
+    /// Returns `None` if the file cannot be written.
     pub fn create(run: &RunDir) -> Option<Self> {
-        let owner = format!("{} {}", sandbox::outer_pid()?, sandbox::outer_start_ticks()?);
         let path = run.path().join(MARKER);
-        fs::write(&path, owner).ok().map(|()| Self(path))
+        let mut file = File::create(&path).ok()?;
+        // A file system without locks only loses the wait.
+        let _ = file.lock();
+        file.write_all(owner().as_bytes()).ok().map(|()| Self { path, _locked: file })
     }
 }
 
 impl Drop for Marker {
     fn drop(&mut self) {
-        // A rejected run has lost its whole directory.
-        let _ = fs::remove_file(&self.0);
+        if !std::thread::panicking() {
+            // A rejected run has lost its whole directory.
+            let _ = fs::remove_file(&self.path);
+        }
     }
 }
 
-/// The process outside a sandbox.
-pub struct Survivor(String);
+/// How a rig died.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Death {
+    /// A fault in native code. The only such code that reads responses is librdkafka.
+    Crash(Signal),
+    Killed(Signal),
+    /// A panic, or a death that only its parent could observe.
+    Other,
+}
 
-impl Survivor {
-    /// Call this before the sandbox replaces `/proc`.
-    pub fn this_process() -> Self {
-        let pid = std::process::id();
-        Self(format!("{pid} {}", cluster::start_ticks(pid).unwrap_or_default()))
+impl Death {
+    pub fn of(status: ExitStatus) -> Self {
+        use Signal::{SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV};
+        match status.signal().and_then(|number| Signal::try_from(number).ok()) {
+            Some(signal @ (SIGABRT | SIGBUS | SIGFPE | SIGILL | SIGSEGV)) => Self::Crash(signal),
+            Some(signal) => Self::Killed(signal),
+            None => Self::Other,
+        }
     }
 
-    /// Records in the sandbox's run that its rig died of `signal`. Returns that run, unless it had
-    /// no history yet.
-    pub fn record_crash(&self, results: &Path, signal: &str) -> Option<RunDir> {
-        let is_own = |run: &RunDir| {
-            fs::read_to_string(run.path().join(MARKER)).is_ok_and(|owner| owner == self.0)
-        };
+    /// Records this death in the unfinished run of `owner`, once its rig is gone. Returns that run,
+    /// unless it has a verdict or no history.
+    pub fn record(self, results: &Path, owner: &str) -> Option<RunDir> {
+        let is_own =
+            |run: &RunDir| fs::read_to_string(run.path().join(MARKER)).is_ok_and(|it| it == owner);
         let run = store::list(results).ok()?.into_iter().rfind(is_own)?;
-        drop(Marker(run.path().join(MARKER)));
-        let reason = format!("crashed with {signal}, which ended the run");
-        let log = OpenOptions::new().create(true).append(true).open(run.path().join("client.log"));
-        writeln!(log.ok()?, "The process that contains librdkafka {reason}. {ADVICE}").ok()?;
-        append_failure(&run.history(), reason).ok().map(|()| run)
+        let marker = run.path().join(MARKER);
+        let _ = File::open(&marker).ok()?.lock();
+        fs::remove_file(marker).ok()?;
+        run.remove_program();
+        if !matches!(run.read_verdict(), Ok(None)) {
+            return None;
+        }
+        let of_rig = |reason| ObserverEvent::RigFailure(RigFailureValue { reason });
+        let event = match self {
+            Self::Crash(signal) => {
+                let reason = format!("crashed with {signal}, which ended the run");
+                let log = run.path().join("client.log");
+                let mut log = OpenOptions::new().create(true).append(true).open(log).ok()?;
+                writeln!(log, "The process that contains librdkafka {reason}. {ADVICE}").ok()?;
+                ObserverEvent::Client(ClientValue::Failed { reason })
+            }
+            Self::Killed(signal) => of_rig(format!("the rig was ended by {signal}")),
+            Self::Other => of_rig("the rig was killed or has crashed".to_owned()),
+        };
+        append(&run.history(), event).ok().map(|()| run)
     }
 }
 
@@ -72,8 +114,8 @@ struct Position {
     time: u64,
 }
 
-/// Replaces an incomplete last line of the history at `path` with the client's failure.
-fn append_failure(path: &Path, reason: String) -> io::Result<()> {
+/// Replaces an incomplete last line of the history at `path` with `event`.
+fn append(path: &Path, event: ObserverEvent) -> io::Result<()> {
     let mut file = OpenOptions::new().read(true).write(true).open(path)?;
     let (mut reader, mut length) = (BufReader::new(&file), 0);
     let (mut line, mut last) = (Vec::new(), Vec::new());
@@ -82,9 +124,8 @@ fn append_failure(path: &Path, reason: String) -> io::Result<()> {
         last = std::mem::take(&mut line);
     }
     let Position { index, time } = serde_json::from_slice(&last)?;
-    let body = ObserverEvent::Client(ClientValue::Failed { reason }).into();
     line.clear();
-    Event { index: index + 1, time_ns: time, body }.write_line(&mut line)?;
+    Event { index: index + 1, time_ns: time, body: event.into() }.write_line(&mut line)?;
     file.set_len(length)?;
     file.seek(SeekFrom::End(0))?;
     file.write_all(&line)
@@ -113,7 +154,8 @@ mod tests {
             });
             let file = tempfile::NamedTempFile::new().unwrap();
             fs::write(file.path(), lines.collect::<String>() + r#"{"index":4,"ti"#).unwrap();
-            append_failure(file.path(), "crashed".to_owned()).unwrap();
+            let failure = ClientValue::Failed { reason: "crashed".to_owned() };
+            append(file.path(), ObserverEvent::Client(failure)).unwrap();
             let verdict = judge(file.path(), &[]).unwrap();
             assert_eq!(verdict.valid, expected);
             assert!(verdict.checkers["client-driver"].reasons[0].to_string().contains("crashed"));

@@ -51,6 +51,7 @@ use super::build::Build;
 use super::client_driver;
 use super::decisions::Decisions;
 use super::discovery::{self, Adapted};
+use super::early_checks;
 use super::feedback::Feedback;
 use super::hidden_losses::Audit;
 use super::hooks::HookSource;
@@ -64,11 +65,11 @@ use super::records::start_verifying;
 use super::recovery::Recovery;
 use super::reference;
 use super::reported_configs;
-use super::reused_offsets;
 use super::shortages;
 use crate::plan::BUILD_KEY;
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
+use crate::plan::probing::ProbeEvents;
 use crate::plan::run_config::run_config;
 use crate::process::console::{Console, RUNNING, Watched};
 use crate::process::exit::Failure;
@@ -281,10 +282,7 @@ impl Run<'_> {
         let promise = Box::pin(self.record_configs(&cluster, test)).await;
         self.host.carried.record(&*recorder);
         let decisions = Box::pin(Decisions::start(self.plan, &cluster, recorder.clone())).await;
-        let node_logs = self.host.node_logs(&cluster, Arc::clone(&recorder));
-        if let Some(project) = self.project() {
-            node_logs.add_controllers(&cluster, project.controllers().into_keys());
-        }
+        let node_logs = self.node_logs(&cluster);
         let mut nemesis_runner = self.nemesis_runner(&cluster, Arc::clone(&faults))?;
         let probe_requests = ProbeRequests::new();
         let reactions = Arc::new(Reactions::new(self.recorder.clone()));
@@ -304,6 +302,7 @@ impl Run<'_> {
             assignment: self.assignment(),
             cluster: &cluster,
             recorder: &self.recorder,
+            probes: ProbeEvents::default(),
             reactions: &reactions,
         };
         let load = (&clients, &workloads, Duration::from_millis(self.queue_plan().time_limit_ms));
@@ -361,6 +360,14 @@ impl Run<'_> {
         let Self { plan, stored, host, interrupts, .. } = self;
         Box::pin(reference::run_all(replay, plan, prepared, stored, host, interrupts)).await;
         result
+    }
+
+    fn node_logs(&self, cluster: &Arc<Cluster>) -> Arc<NodeLogs> {
+        let node_logs = self.host.node_logs(cluster, self.recorder.clone());
+        if let Some(project) = self.project() {
+            node_logs.add_controllers(cluster, project.controllers().into_keys());
+        }
+        node_logs
     }
 
     /// Later runs on a shared cluster keep the build with which it started.
@@ -535,7 +542,7 @@ impl Run<'_> {
                 () = self.interrupts.stopped() => {}
                 // The clients end early if their driver fails.
                 () = player.load_ended(), if mode == Mode::Schedule => {}
-                () = reused_offsets::proven(self.stored.history()), if plan.is_black_box() => {
+                () = Box::pin(early_checks::report(self.stored.history(), plan.is_black_box())) => {
                     self.is_decided.set(true);
                 }
             }

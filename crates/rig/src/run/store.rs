@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `test.json` | plan, versions and configs | before startup, and again once configs are known |
 //! | `cleanup.json` | what to remove from an existing cluster | before creating it; deleted after removing it |
-//! | `history.jsonl` | all events | during the run |
+//! | `history.jsonl` | all events | during the run; a valid one then replaces it with `history.jsonl.zst` |
 //! | `nemesis.log` | nemesis events as text | during the run |
 //! | `driver.log` | the rig's log | during the run |
 //! | `n1/`, `n2/`, … | node configs and logs, and data until it is removed | during the run |

@@ -80,6 +80,10 @@ pub(super) fn resolve(
     results: &Path,
 ) -> Result<(Vec<InputFile>, Option<RunDir>), Failure> {
     let name = path.to_string_lossy();
+    let packed = path.with_added_extension("zst");
+    if !path.exists() && packed.is_file() {
+        return resolve(&packed, results);
+    }
     if let Some(campaign) = CampaignDir::find(results, path) {
         let (kind, dir) = (campaign.kind, shell_path(&campaign.path));
         let reason = format!("this is a {kind}, not a run; `highwater runs {dir}` lists its runs");
