@@ -12,7 +12,7 @@ use crate::log::segment::LogSegment;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Segments {
     by_base: RedBlackTreeMapSync<Offset, LogSegment>,
-    /// The size of all but the active segment. Every access that can change it clears it.
+    /// The size of all but the active segment. It is computed again only after [`Self::get_mut`].
     closed_bytes: OnceLock<u64>,
 }
 
@@ -31,7 +31,11 @@ impl Segments {
 
     pub(super) fn bytes(&self) -> u64 {
         let closed = || self.values().rev().skip(1).map(|it| it.size).sum();
-        self.closed_bytes.get_or_init(closed) + self.last().map_or(0, |(_, active)| active.size)
+        self.closed_bytes.get_or_init(closed) + self.active_bytes()
+    }
+
+    fn active_bytes(&self) -> u64 {
+        self.last().map_or(0, |(_, active)| active.size)
     }
 
     pub(super) fn active_mut(&mut self) -> Option<&mut LogSegment> {
@@ -44,15 +48,18 @@ impl Segments {
         self.by_base.get_mut(&base)
     }
 
+    /// Adds `segment`, or replaces the one with its base offset.
     pub(super) fn insert(&mut self, segment: LogSegment) {
-        self.closed_bytes.take();
+        let bytes = self.bytes() + segment.size - self.get(&segment.base).map_or(0, |it| it.size);
         self.by_base.insert_mut(segment.base, segment);
+        self.closed_bytes = (bytes - self.active_bytes()).into();
     }
 
     pub(super) fn remove(&mut self, base: Offset) -> Option<LogSegment> {
-        self.closed_bytes.take();
-        let segment = self.get(&base).cloned();
+        let segment = self.get(&base)?.clone();
+        let bytes = self.bytes() - segment.size;
         self.by_base.remove_mut(&base);
-        segment
+        self.closed_bytes = (bytes - self.active_bytes()).into();
+        Some(segment)
     }
 }
