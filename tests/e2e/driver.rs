@@ -172,9 +172,13 @@ pub(crate) fn json(results: &Path, file: &str) -> Value {
 
 /// Returns the history of the latest run, which may be compressed.
 pub(crate) fn history_text(results: &Path) -> String {
-    let path = rig::run::store::RunDir::open(results.join("latest")).history();
-    let file = fs::File::open(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
-    std::io::read_to_string(history::decoded(file).expect("a history").0).expect("text")
+    file_text(&rig::run::store::RunDir::open(results.join("latest")).history())
+}
+
+/// Reads a text file, which may be compressed.
+pub(crate) fn file_text(path: &Path) -> String {
+    let file = fs::File::open(path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
+    std::io::read_to_string(history::decoded(file).expect("a readable file").0).expect("text")
 }
 
 /// Lists the processes whose command line contains `text`.

@@ -95,7 +95,7 @@ fn secured_run_leaves_no_topics_or_secrets() {
     assert_eq!(call(cluster.clients[0], 4, &ListGroupsRequest::default()).unwrap().groups, []);
     let run = dir.path().join("latest");
     for entry in fs::read_dir(&run).unwrap().flatten() {
-        let content = fs::read_to_string(entry.path()).unwrap();
+        let content = crate::driver::file_text(&entry.path());
         assert!(!content.contains(PASSWORD) && !content.contains("PRIVATE KEY"), "{entry:?}");
     }
     let print = "replay latest --by time --print-plan --format json";

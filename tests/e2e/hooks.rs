@@ -222,7 +222,7 @@ fn nohup_keeps_a_run_going() {
     assert!(code == Some(0) && !stderr.contains("interrupted"), "{stderr}");
     assert_eq!(json(&rig.results(), "verdict.json")["stats"]["fault_windows"][0]["healed"], true);
     let files = fs::read_dir(rig.results().join("latest")).unwrap().flatten();
-    for text in files.map(|file| fs::read_to_string(file.path()).unwrap()).chain([stderr]) {
+    for text in files.map(|file| crate::driver::file_text(&file.path())).chain([stderr]) {
         assert!(!text.contains("s3cret"), "{text}");
     }
 }
