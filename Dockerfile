@@ -1,4 +1,4 @@
-# Highwater with everything that it can use. docker/README.md shows how to run it.
+# Highwater with everything that it can use. docs/containers.md shows how to run it.
 #
 #   docker build --tag highwater .
 ARG RUST=rust:1-bookworm

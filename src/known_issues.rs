@@ -5,8 +5,8 @@ use campaign::known::{defect_of, notices_of_run};
 use checkers::{Validity, Verdict};
 use report::Notices;
 use report::explain::diagnose_run;
-use report::page::Known;
-use rig::run::store::RunDir;
+use report::page::{Known, leave_page};
+use rig::store::RunDir;
 
 /// Returns the notices of the stored `verdict` of `run`.
 pub(crate) fn notices_for(run: &RunDir, verdict: &Verdict) -> Notices {
@@ -23,6 +23,14 @@ fn with_next(notices: Notices, run: &RunDir, verdict: &Verdict) -> Notices {
 /// Like [`notices_for`], with the descriptions of the issues.
 pub(crate) fn known_of(run: &RunDir, verdict: &Verdict) -> Known {
     with_defects(notices_of_run(run, verdict), run, verdict)
+}
+
+/// Stores the verdict of `run` and its page, and returns its notices.
+pub(crate) fn store_with_page(run: &RunDir, verdict: &Verdict) -> anyhow::Result<Notices> {
+    run.write_verdict(verdict)?;
+    let known = known_of(run, verdict);
+    leave_page(run, verdict, &known);
+    Ok(known.notices)
 }
 
 /// Adds the next command, and the defects of `run` if `notices` name any issue.

@@ -9,13 +9,11 @@ mod serve;
 mod watch;
 
 #[doc(inline)]
-pub use rig::{
-    plan::probing::Probing,
-    plan::system::{BackendKind, SystemKind},
-    plan::{ClusterPlan, Plan},
-    process::exit::{Exit, Failure},
-    systems::SystemDir,
-};
+pub use rig::plan::load::probing::Probing;
+pub use rig::plan::nodes::system::{BackendKind, SystemKind};
+pub use rig::plan::{ClusterPlan, Plan};
+pub use rig::process::exit::{Exit, Failure};
+pub use rig::systems::SystemDir;
 pub use {checkers, history, wire, workloads};
 
 pub use self::cli::{Test, main};

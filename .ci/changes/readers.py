@@ -16,15 +16,15 @@ from scope import SEEDED_DIRECTORIES, is_in
 
 # The pages, and the files of other packages, that the tests in a source file open at run time.
 OPENED = {
-    "checkers/tests/mutations/main.rs": ("nemesis/src/catalog.rs", "workloads/src/registry.rs"),
+    "checkers/tests/mutations/main.rs": ("nemesis/src/faults/mod.rs", "workloads/src/registry.rs"),
     "crates/campaign/src/known/tests.rs": ("docs/findings", "docs/findings.md"),
-    "crates/rig/src/plan/config_file/tests/mod.rs": ("docs/examples/configs",),
+    "crates/rig/src/plan/options/config_file/tests/mod.rs": ("docs/examples/configs",),
     "crates/rig/src/systems/directory/tests.rs": ("examples/systems",),
     "crates/seeded-bugs/src/generate.rs": SEEDED_DIRECTORIES,
     "src/cli/reference/mod.rs": ("docs/reference",),
     "tests/e2e/librdkafka/stored.rs": ("crates/broker/tests/stored",),
-    "tests/offline/stored_runs/explanations.rs": ("checkers/tests/causes", "crates/campaign/src/known/recorded"),
-    "workloads/src/lanes/share/generator.rs": ("docs/share-groups.md",),
+    "tests/offline/stored_runs/explanations.rs": ("crates/diagnosis/tests/causes", "crates/campaign/src/known/recorded"),
+    "workloads/src/lanes/share/generator.rs": ("docs/reference/lanes.md",),
     "workloads/src/lanes/tests.rs": ("crates/replication/src/metadata/settings.rs", "docs/reference/lanes.md"),
 }
 # Each binary of the root package can open these, whichever also embeds them.

@@ -1,4 +1,4 @@
-# docs/kubernetes.md has examples.
+# docs/containers.md#the-helm-chart has examples.
 
 # test, watch, nightly or serve.
 mode: test

@@ -28,9 +28,7 @@
 //!   log end offset 21, the record was exposed too early, even if it is never lost.
 //!
 //! The others cover the order and content of records, replication, groups, transactions, the
-//! protocol and liveness. `coverage/` tests the run itself. `lanes/` and `application/` each have
-//! the model and the checks of one feature, and `legacy/` checks events that nothing writes.
-//! `registry/` lists all checkers.
+//! protocol and liveness. `coverage/` tests the run itself.
 //!
 //! # Permissions (`model/permissions/`)
 //!
@@ -44,55 +42,69 @@
 //! prove it. It is valid only if every acknowledged record is accounted for and no check was
 //! inconclusive. Otherwise it is unknown.
 //!
-//! `diagnosis/` then groups the anomalies into incidents and names their causes. It never changes
-//! the result, and contributes only the signatures of lanes. `stats/` measures latency and
-//! availability, and `windows/` applies the same checks to a history that does not fit into memory.
-//! `risky_states/` reports which dangerous states the run reached, and so what a valid verdict has
-//! tested.
+//! The crate `diagnosis` then groups the anomalies into incidents and names their causes. It never
+//! changes the result, and contributes only the signatures of lanes.
+//!
+//! # Layout
+//!
+//! Each module imports only from those below it.
+//!
+//! | module | content |
+//! |---|---|
+//! | `windows/` | the same checks for a history that does not fit into memory |
+//! | `judge/` | the list of all checkers, and how their findings become a verdict |
+//! | `legacy/` | checks of events that only stored histories have |
+//! | `application/`, `lanes/` | the model and the checks of one feature |
+//! | `checks/` | one directory per guarantee |
+//! | `measure/` | what a run did: its latency and availability, and the risky states that it reached |
+//! | `model/` | facts that several checks share, and the permissions |
+//! | `algorithms/` | graphs, ranks and parallelism |
+//! | `verdict/` | the schema of `verdict.json` |
 //!
 //! Only the names that `examples/custom_test.rs` uses are a stable API.
 #![forbid(unsafe_code)]
 
 mod algorithms;
-mod application;
+pub mod application;
 mod checks;
-pub mod diagnosis;
-mod judging;
-mod lanes;
+#[cfg(test)]
+#[allow(dead_code, reason = "the tests of the diagnosis and of the reports use the rest")]
+mod fixture;
+mod judge;
+pub mod lanes;
 mod legacy;
-mod model;
-mod registry;
-mod risky_states;
-mod stats;
+mod measure;
+pub mod model;
 mod verdict;
-mod violations;
 mod windows;
 
 pub use checks::coverage::libraries::{DIRECT_READS_FEATURE, LIBRDKAFKA_FEATURE};
 pub use checks::custom::{CustomChecker, CustomFindings, StoredChecker};
+pub use checks::decisions::rule::Rule as ControllerRule;
 pub use checks::liveness::expectation::{Violation, violations};
-pub use judging::{Detail, Options, judge, with_lane_checker};
+pub use judge::registry::{ANOMALIES, is_gray_box};
+#[cfg(test)]
+use judge::without_causes as judge;
+pub use judge::{Detail, Options, judge_with, with_lane_checker};
 pub use lanes::LaneSignature;
+pub use measure::risky_states::RiskyStateTracker;
+pub use measure::stats::{GapTracker, cluster_gaps, partition_gaps};
 pub use model::decisions::state::describe_decision;
-pub use model::survival::lost_records::LostRecord;
-pub(crate) use model::survival::lost_records::lost_records;
-pub use registry::{ANOMALIES, is_gray_box};
-pub use risky_states::RiskyStateTracker;
-pub use stats::{GapTracker, cluster_gaps, partition_gaps};
+pub use model::survival::lost_records::{LostRecord, lost_records};
 pub use verdict::Verdict;
-pub use verdict::anomaly::{clause_of, definition_of, is_of_commits};
+pub use verdict::anomaly::{AnomalyKind, clause_of, definition_of, is_of_commits};
 pub use verdict::application_ledger::ApplicationLedger;
 pub use verdict::application_ledger::FailoverLedger;
 pub use verdict::check_report::{CheckReport, CheckStatus};
 pub use verdict::class::Class;
 pub use verdict::event_times::times_of;
-pub(crate) use verdict::exhaustive::MAX_OCCURRENCES;
+pub use verdict::exhaustive::MAX_OCCURRENCES;
 pub use verdict::gaps::{Gap, GapOrigin};
 pub use verdict::guarantees::{Durability, Visibility};
 pub use verdict::lane_report::{FailedLaneCheck, LaneGap, LaneReport};
 pub use verdict::ledger::{Ledger, TransactionLedger};
 pub use verdict::ledger::{counted, first_of, is_zero, listed};
-pub use verdict::names::{DECISIONS_COMPLETE, OBLIGATIONS_PLAN, SCENARIO_STEPS};
+pub use verdict::names::{APPLICATION, DECISIONS_COMPLETE, OBLIGATIONS_PLAN, SCENARIO_STEPS};
 pub use verdict::pairs::Pairs;
 pub use verdict::sentence::Sentence;
 pub use verdict::situation_report::SituationReport;
@@ -100,6 +112,5 @@ pub use verdict::stats::{Availability, FaultWindow, Latency, Outcomes, Stats};
 pub use verdict::used_permission::UsedPermission;
 pub use verdict::{Anomaly, CheckerReport, Example, MAX_EXAMPLES, SHORTAGE, Validity};
 pub use verdict::{HOST_CHECKERS, RIG};
-pub use violations::diagnosed_violations;
 pub use windows::Windowing;
 pub use windows::{CheckedWindow, check_in_windows};

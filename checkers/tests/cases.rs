@@ -20,8 +20,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use checkers::Verdict;
-use checkers::diagnosis::diagnose;
 use checkers::{ANOMALIES, Example, Validity};
+use diagnosis::diagnose;
 use libtest_mimic::{Arguments, Failed, Trial};
 use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -202,7 +202,7 @@ fn compare_snapshot(root: &Path) -> Result<(), String> {
 /// Checks that a rewording changes nothing but the quotations of the reworded text.
 fn check_rewording(paths: &[PathBuf], [field, prefix, suffix]: [&str; 3]) -> Result<(), Failed> {
     let results = |text: &str| -> Result<String, Failed> {
-        let verdict = checkers::judge(
+        let verdict = diagnosis::judge(
             &history::History::read(text.as_bytes())?,
             &checkers::Options::default(),
         );
@@ -248,7 +248,7 @@ fn verdict_of(path: &Path) -> Result<Verdict, String> {
     let text = |error: &dyn Error| format!("{}: {error}", path.display());
     let file = File::open(path).map_err(|error| text(&error))?;
     history::History::read(file)
-        .map(|it| checkers::judge(&it, &checkers::Options::default()))
+        .map(|it| diagnosis::judge(&it, &checkers::Options::default()))
         .map_err(|error| text(&error))
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A client driver for confluent-kafka. See docs/client-protocol.md."""
+"""A client driver for confluent-kafka. See docs/reference/client-protocol.md."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-// Command franz-go is a client driver for franz-go. See docs/client-protocol.md.
+// Command franz-go is a client driver for franz-go. See docs/reference/client-protocol.md.
 package main
 
 import "highwater/drivers/protocol"

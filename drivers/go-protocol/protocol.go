@@ -1,4 +1,5 @@
-// Package protocol implements the driver's side of docs/client-protocol.md for any Go library.
+// Package protocol implements the driver's side of docs/reference/client-protocol.md for any Go
+// library.
 package protocol
 
 import (

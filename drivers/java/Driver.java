@@ -18,7 +18,10 @@ import java.util.Properties;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 
-/** The client driver for kafka-clients. docs/client-protocol.md specifies its input and output. */
+/**
+ * The client driver for kafka-clients. docs/reference/client-protocol.md specifies its input and
+ * output.
+ */
 public final class Driver {
     private static final Gson JSON =
             new GsonBuilder()

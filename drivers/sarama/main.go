@@ -1,4 +1,5 @@
-// Command sarama is a client driver for sarama's AsyncProducer. See docs/client-protocol.md.
+// Command sarama is a client driver for sarama's AsyncProducer. See
+// docs/reference/client-protocol.md.
 package main
 
 import (

@@ -1,57 +1,41 @@
 //! The nemesis: schedules, injects and heals faults, and records evidence of their effect.
 //!
-//! | part | file | pure |
+//! | module | content | pure |
 //! |---|---|---|
-//! | the faults, one file each: injecting and healing | `faults/` | no |
-//! | faults that the user implements with commands or HTTP requests | `hooks/` | no |
-//! | faults on the pods of a cluster in Kubernetes, which run as hooks do | `pods/` | partly |
-//! | the list of all faults | `catalog.rs` | yes |
-//! | fault specifications | `spec.rs` | yes |
-//! | typed arguments of faults, and steps built from them | `args.rs`, `steps.rs` | yes |
-//! | syntax of fault and heal steps | `form.rs`, `fault_step.rs` | yes |
-//! | node, client and partition selectors in steps | `selector.rs` | yes |
-//! | how a schedule chooses its target nodes | `target.rs` | yes |
-//! | network partition shapes | `partition.rs` | yes |
-//! | programs: their steps and syntax | `program/` | yes |
-//! | running a program | `interpreter/` | partly |
-//! | programs from rhythms, episodes, rounds and upgrades | `generators/` | yes |
-//! | descriptions of targets, shapes and steps for users | `reference.rs`, `program/reference.rs` | yes |
-//! | scripted schedules | `script.rs` | yes |
-//! | injecting, healing and recording one fault | `runner.rs` | no |
-//! | recording the exits of instances and services | `supervisor.rs` | no |
-//! | the faults of a plan, and their conversion to programs | `plan.rs` | yes |
+//! | `plan.rs` | the faults of a plan, and their conversion to programs | yes |
+//! | `interpreter/` | runs the tracks of a program | partly |
+//! | `runner/` | injects, heals and records one fault | no |
+//! | `external/` | faults on a user's cluster, by hooks or on pods | no |
+//! | `generators/` | programs from rhythms, episodes, rounds and upgrades | yes |
+//! | `reference/` | the manual's tables of faults and steps | yes |
+//! | `program/` | programs: their steps and syntax | yes |
+//! | `faults/` | one file for each fault, and the list of them | no |
+//! | `fault/` | what a fault is: its trait, specification, arguments and outcome | yes |
+//! | `nodes/` | which nodes and links a step or a schedule means | yes |
+//!
+//! A module imports only from those below it, which `tests/tidy/` checks.
 //!
 //! This crate has no stable API.
 
-mod args;
-mod catalog;
-mod episode;
+mod external;
 mod fault;
-mod fault_step;
 mod faults;
-mod form;
 mod generators;
-pub mod hooks;
 mod interpreter;
-mod outcome;
-mod partition;
+mod nodes;
 mod plan;
-mod pods;
 mod program;
-mod progress;
 mod reference;
 mod runner;
-mod script;
-mod selector;
-mod situation;
-mod spec;
-pub mod steps;
-mod supervisor;
-mod target;
 
-pub use catalog::FaultKind;
-pub use catalog::display_name;
-pub use fault_step::{FaultStep, HealStep, HealTarget, spaced};
+pub use external::hooks;
+pub use external::hooks::limits::Limits;
+pub use external::hooks::project::PROJECT_FAULTS;
+pub use external::pods::faults::PodFaults;
+pub use external::pods::recovery::{READY_TIMEOUT, await_restored, unrestored};
+pub use fault::outcome::{Outcome, Status};
+pub use fault::spec::{Needs, Victims};
+pub use faults::{FaultKind, display_name};
 pub use generators::application::{APPLICATION_FAULTS, ApplicationConfig, application_episodes};
 pub use generators::black_box::{BlackBoxConfig, black_box_episodes};
 pub use generators::episodes::steered::{
@@ -66,30 +50,26 @@ pub use generators::rounds::{PowerLoss, Round, RoundConfig, generate_round};
 pub use generators::services::{SERVICE_FAULTS, with_service_faults, without_roles};
 pub use generators::timed::{pause_track, under_load, with_trigger};
 pub use generators::upgrade::upgrade_track;
-pub use hooks::limits::Limits;
-pub use hooks::project::PROJECT_FAULTS;
 pub use interpreter::scope::Scope;
 pub use interpreter::upgrade::RemainingUpgrade;
 pub use interpreter::{Interpreter, Logged, Mode, StepOutput, Workload};
-pub use outcome::{Outcome, Status};
-pub use partition::PartitionKind;
+pub use nodes::partition::PartitionKind;
+pub use nodes::selector::{Known, Names, Selector, names, nodes};
+pub use nodes::situation::{Leadership, Situation};
+pub use nodes::target::NodeTarget;
 pub use plan::NemesisPlan;
-pub use pods::faults::PodFaults;
-pub use pods::recovery::{READY_TIMEOUT, await_restored, unrestored};
 pub use program::condition::{Condition, OffsetKind};
+pub use program::constructors;
+pub use program::fault_step::{FaultStep, HealStep, HealTarget, spaced};
 pub use program::parse::{numbered_steps, parse_steps};
-pub use program::reference::step_reference;
+pub use program::script::{ScriptError, parse_script, script_of, script_text};
 pub use program::step::{
     Acks, Action, ApplicationStep, DEFAULT_TIMEOUT, Injection, LOGGER, Program, RecordKey, Start,
     Step, TransactionStep, Trigger,
 };
 pub use program::step_error::StepError;
-pub use progress::describe_traffic;
-pub use reference::{TARGETS, shape_meaning, step_syntax};
-pub use runner::{ActiveFaults, Ending, NemesisRunner};
-pub use script::{ScriptError, parse_script, script_of, script_text};
-pub use selector::{Known, Names, Selector, names, nodes};
-pub use situation::{Leadership, Situation};
-pub use spec::{Needs, Victims};
-pub use supervisor::supervise;
-pub use target::NodeTarget;
+pub use reference::faults::{TARGETS, shape_meaning, step_syntax};
+pub use reference::steps::step_reference;
+pub use runner::progress::describe_traffic;
+pub use runner::supervisor::supervise;
+pub use runner::{ActiveFaults, Ending, NemesisRunner, RunnerOptions};

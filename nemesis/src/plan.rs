@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::FaultKind;
+use crate::fault::spec::Needs;
+use crate::faults::FaultKind;
 use crate::generators::rhythm::{Rhythm, Rotation};
-use crate::partition::PartitionKind;
+use crate::nodes::partition::PartitionKind;
+use crate::nodes::target::NodeTarget;
+use crate::program::script;
 use crate::program::step::{Action, Program, Step};
-use crate::script;
-use crate::spec::Needs;
-use crate::target::NodeTarget;
 
 /// The fault configuration of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args};
 use cluster::security::{is_secret, is_security_property};
 use history::Key;
 use nemesis::{Action, NodeTarget};
-use rig::plan::flag::GivenFlag;
+use rig::plan::syntax::flag::GivenFlag;
 use rig::plan::{Plan, fresh_seed};
 use rig::process::exit::Failure;
 use rig::run::{Attachment, TopicSource};

@@ -8,8 +8,8 @@ use campaign::night::stored_report;
 use checkers::Validity;
 use report::plain_text::shell_path;
 use rig::process::exit::Failure;
-use rig::run::campaign_dir::CampaignDir;
-use rig::run::store::RunDir;
+use rig::store::RunDir;
+use rig::store::campaign_dir::CampaignDir;
 
 /// Returns the campaign that `paths` names, if it is a single path.
 pub(crate) fn named(results: &Path, paths: &[PathBuf]) -> Option<CampaignDir> {

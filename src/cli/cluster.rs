@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use rig::plan::patch::options::ClusterOptions;
+use rig::plan::options::patch::options::ClusterOptions;
 
 use super::OutputArgs;
 

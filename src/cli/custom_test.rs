@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use checkers::CustomChecker;
 use rig::plan::Plan;
-use rig::run::extensions::Extensions;
+use rig::run::start::extensions::Extensions;
 use workloads::Workload;
 
 use super::OutputArgs;

@@ -7,11 +7,11 @@ use std::process::{Command, ExitCode};
 use clap::Parser as _;
 use cluster::kubernetes::{AGENT_ARGUMENT, run_agent};
 use cluster::namespaces::sandbox;
-use rig::plan::secrets;
+use rig::plan::syntax::secrets;
 use rig::process::exit::{Exit, Failure};
 use rig::process::parent::end_with_parent;
 use rig::process::screen;
-use rig::run::early_checks;
+use rig::run::check::early_checks;
 use rig::systems::{allow_pulls_for_plans, set_own_commit};
 
 use super::{COMMIT, Cli, commands, guardian, help, supervisor, tips};
@@ -43,6 +43,7 @@ pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> Ex
     cluster::run_launcher_if_requested();
     cluster::run_reaper_if_requested();
     cluster::serve_disk_image_if_requested();
+    workloads::serve_librdkafka_if_requested();
     let result = match &std::env::args_os().skip(1).collect::<Vec<_>>()[..] {
         [role, ..] if role == supervisor::ARGUMENT => supervisor::supervise(),
         [role, ..] if role == AGENT_ARGUMENT => {

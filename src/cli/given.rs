@@ -2,7 +2,7 @@
 //! the command that repeats a run.
 
 use clap::CommandFactory as _;
-use rig::plan::flag::{GivenFlag, flags_of};
+use rig::plan::syntax::flag::{GivenFlag, flags_of};
 
 use super::Cli;
 

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use clap::{Arg, Command, CommandFactory as _};
 use rig::plan::Plan;
-use rig::plan::patch::{PlanPatch, texts};
-use rig::plan::resolve::resolve;
+use rig::plan::options::patch::{PlanPatch, texts};
+use rig::plan::options::resolve::resolve;
 
 use super::Cli;
 

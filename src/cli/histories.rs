@@ -29,7 +29,7 @@ pub(crate) struct CheckArgs {
     #[arg(long, default_value = "results", value_name = "DIR")]
     pub(crate) results: PathBuf,
     #[command(flatten)]
-    pub(crate) allow: rig::plan::patch::options::AllowOptions,
+    pub(crate) allow: rig::plan::options::patch::options::AllowOptions,
     /// Print only the verdict.
     #[arg(long, short)]
     pub(crate) quiet: bool,

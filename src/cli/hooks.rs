@@ -14,13 +14,13 @@ use nemesis::hooks::HookFile;
 use nemesis::{Action, FaultKind, Needs, NodeTarget, PartitionKind, Rhythm};
 use nemesis::{Limits, PROJECT_FAULTS, PodFaults};
 use rig::plan::Plan;
-use rig::plan::flag::GivenFlag;
-use rig::plan::patch::PlanPatch;
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::syntax::flag::GivenFlag;
 use rig::plan::text::plan_text;
 use rig::process::console::print_notice;
 use rig::process::exit::Failure;
 use rig::run::Attachment;
-use rig::run::hooks::{Faults, HookSource};
+use rig::run::existing::hooks::{Faults, HookSource};
 use tracing::info;
 
 use super::attach::{AttachArgs, parse_bootstrap};
@@ -61,13 +61,15 @@ pub(crate) struct HookArgs {
     ///
     /// Finds its brokers and controllers, and pauses and partitions their containers. It kills
     /// them only if you name that fault. Of several clusters, it tests the largest, or the one
-    /// with a broker in --bootstrap-server. Needs root. See docs/compose.md.
+    /// with a broker in --bootstrap-server. Needs root. See
+    /// docs/existing-cluster.md#compose-projects.
     #[arg(long, value_name = "PROJECT", group = "existing", conflicts_with_all = NOT_WITH_COMPOSE)]
     pub(crate) compose: Option<String>,
     /// TOML file with the commands or HTTP requests that inject faults into an existing cluster.
     ///
     /// --nemesis then defaults to all faults in the file. They affect one broker at a time, unless
-    /// --target, --network-partition or --nemesis-script selects others. See docs/hooks.md.
+    /// --target, --network-partition or --nemesis-script selects others. See
+    /// docs/existing-cluster.md#hooks.
     #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
     hooks: Option<PathBuf>,
     /// Copy the output of hooks to standard error.

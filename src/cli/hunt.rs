@@ -15,7 +15,7 @@ pub(crate) struct HuntArgs {
     /// Time limit of the hunt.
     ///
     /// Runs and reruns that have not ended by then are stopped, and checked as far as they got.
-    #[arg(long, default_value = "10m", value_name = "TIME", value_parser = rig::plan::durations::duration, help_heading = "Campaign")]
+    #[arg(long, default_value = "10m", value_name = "TIME", value_parser = rig::plan::syntax::durations::duration, help_heading = "Campaign")]
     pub(crate) budget: Duration,
     /// Maximum number of concurrent runs.
     ///

@@ -9,10 +9,10 @@ use import::LogKind;
 use import::{AssumedConfig, EventAlias, FieldRule, NodeRule, OffsetRange, Options};
 use report::inputs::inputs_report;
 use report::plain_text::shell_path;
-use rig::plan::durations::duration;
+use rig::plan::syntax::durations::duration;
 use rig::process::console::print_notice;
 use rig::process::exit::Failure;
-use rig::run::input::{self, Input};
+use rig::store::input::{self, Input};
 
 use super::campaigns;
 
@@ -23,7 +23,7 @@ enum SourceFormat {
     Jepsen,
     /// Output of kafka-verifiable-producer and kafka-verifiable-consumer --verbose
     Verifiable,
-    /// CSV or JSON rows of sends, acknowledgements and reads; see docs/import.md
+    /// CSV or JSON rows of sends, acknowledgements and reads; see docs/incidents.md
     Records,
     /// The log of a broker or controller, whatever is detected
     BrokerLog,

@@ -30,6 +30,7 @@ mod replay;
 mod report;
 mod scenario;
 mod size;
+mod standby;
 mod supervisor;
 mod test;
 mod tips;
@@ -55,7 +56,7 @@ pub(crate) use self::report::{ExplainArgs, ReportArgs, ServeArgs, ShowArgs};
 pub(crate) use self::scenario::{ScenarioArgs, ScenarioCommand};
 pub(crate) use self::test::TestArgs;
 pub(crate) use bench::{AgainstArgs, BenchArgs};
-pub(crate) use rig::plan::flag::GivenFlag;
+pub(crate) use rig::plan::syntax::flag::GivenFlag;
 pub(crate) use rig::process::output::{Format, OutputArgs};
 
 /// The commit from which this executable was built, or `unknown`.
@@ -83,13 +84,14 @@ pub(crate) enum Command {
     Test(Box<TestArgs>),
     /// Measure outages and data loss while you restart or upgrade brokers.
     ///
-    /// Runs until Ctrl-C, then reads every record back and prints the verdict. See docs/watch.md.
+    /// Runs until Ctrl-C, then reads every record back and prints the verdict. See
+    /// docs/existing-cluster.md.
     Watch(Box<watch::WatchArgs>),
     /// Heal the faults that a killed run left on an existing cluster.
     ///
     /// Runs the heal hook of each fault in the run's journal. With --cleanup, also removes the
-    /// run's topics and groups. See docs/hooks.md. For a cluster that `cluster up` started, use
-    /// `highwater cluster heal`.
+    /// run's topics and groups. See docs/existing-cluster.md. For a cluster that `cluster up`
+    /// started, use `highwater cluster heal`.
     Heal(hooks::HealArgs),
     /// Compute the verdict of a history or of logs, and exit with its code.
     ///
@@ -113,7 +115,7 @@ pub(crate) enum Command {
     ///
     /// With --baseline or --commits, it follows a failure up: it says what broke, whose defect that
     /// is and which commit brought it, and writes a test. Exits with 2 if an answer is open. See
-    /// docs/follow-up.md.
+    /// docs/bisect.md#following-up-a-failure.
     Bisect(Box<bisect::BisectArgs>),
     /// Convert another tool's history to Highwater's format.
     ///
@@ -240,7 +242,7 @@ pub(crate) struct BrokerArgs {
 pub(crate) struct NemesesArgs {
     /// Backend to check the faults for.
     #[arg(long, value_enum, default_value_t)]
-    pub(crate) backend: rig::plan::system::BackendKind,
+    pub(crate) backend: rig::plan::nodes::system::BackendKind,
     /// System to check the faults for, instead of all built-in ones.
     #[arg(long, value_name = "NAME[:VERSION]|DIR")]
     pub(crate) system: Option<String>,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use campaign::Shard;
 use clap::{Args, Subcommand};
-use rig::plan::secrets;
+use rig::plan::syntax::secrets;
 
 use super::OutputArgs;
 use super::findings::{FindingsArgs, NotifyArgs};
@@ -23,7 +23,7 @@ pub(crate) struct NightlyArgs {
     #[arg(value_name = "SUITE.toml")]
     pub(crate) suite: Option<PathBuf>,
     /// Time budget. Runs that have not ended by then are stopped.
-    #[arg(long, default_value = "6h", value_name = "TIME", value_parser = rig::plan::durations::duration)]
+    #[arg(long, default_value = "6h", value_name = "TIME", value_parser = rig::plan::syntax::durations::duration)]
     pub(crate) budget: Duration,
     /// Maximum number of concurrent runs.
     ///

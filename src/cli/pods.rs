@@ -24,7 +24,7 @@ pub(crate) struct PodArgs {
     /// `test` and `watch` collect their logs. Without --hooks, `test` also pauses and partitions
     /// the brokers, by default one per minute for four minutes. It kills or evicts them only if you
     /// name `kill` or `stop`. `heal` waits until the pods are ready and free of faults. Needs
-    /// kubectl. See docs/pod-faults.md.
+    /// kubectl. See docs/existing-cluster.md#pods.
     #[arg(long, value_name = "LABELS", requires = "namespace", value_parser = selector)]
     pub(crate) selector: Option<String>,
     /// Context in the kubeconfig (default: the current one, or the pod's service account).

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use rig::plan::secrets;
+use rig::plan::syntax::secrets;
 
 use super::OutputArgs;
 
@@ -15,7 +15,7 @@ pub(crate) struct ProveArgs {
     #[arg(long, value_delimiter = ',', value_name = "NAMES")]
     pub(crate) bugs: Vec<String>,
     /// Time limit for catching each bug, across all attempts.
-    #[arg(long, default_value = "120s", value_name = "TIME", value_parser = rig::plan::durations::duration)]
+    #[arg(long, default_value = "120s", value_name = "TIME", value_parser = rig::plan::syntax::durations::duration)]
     pub(crate) budget: Duration,
     /// Count only anomalies visible to clients, not those that need the observer.
     #[arg(long)]

@@ -69,7 +69,7 @@ pub(crate) struct ShrinkArgs {
     #[arg(long, alias = "share", default_value_t = 0.5, value_name = "0..1")]
     pub(crate) min_rate: f64,
     /// Time budget for the whole search, including the confirmation.
-    #[arg(long, default_value = "30m", value_name = "TIME", value_parser = rig::plan::durations::duration)]
+    #[arg(long, default_value = "30m", value_name = "TIME", value_parser = rig::plan::syntax::durations::duration)]
     pub(crate) budget: Duration,
     /// Stop reducing a scenario once it has at most this many steps.
     #[arg(long, value_name = "N")]

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Arg, Args, Subcommand};
-use rig::plan::patch::PlanPatch;
+use rig::plan::options::patch::PlanPatch;
 
 use super::{Format, OutputArgs};
 

@@ -28,9 +28,9 @@ use rig::process::interrupt::listen;
 use rig::process::output::OutputArgs;
 use rig::process::quoting::shell_path;
 use rig::run::Attachment;
-use rig::run::hooks::{Faults, HookSource, require_healed};
-use rig::run::leftovers::{Leftovers, Lock};
-use rig::run::store::{RunDir, near};
+use rig::run::existing::hooks::{Faults, HookSource, require_healed};
+use rig::run::existing::leftovers::{Leftovers, Lock};
+use rig::store::{RunDir, near};
 use serde::{Deserialize, Serialize};
 use tracing::{debug, error, info, warn};
 

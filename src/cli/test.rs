@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use rig::plan::patch::PlanPatch;
+use rig::plan::Plan;
+use rig::plan::nodes::preflight;
+use rig::plan::options::patch::PlanPatch;
 use rig::plan::text::plan_text;
-use rig::plan::{Plan, preflight};
 use rig::process::console::print;
 use rig::process::exit::Failure;
 use rig::scenario::scenario_file;

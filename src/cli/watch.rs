@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use clap::Args;
 use rig::plan::Plan;
-use rig::plan::durations::duration;
-use rig::plan::flag::GivenFlag;
-use rig::plan::patch::PlanPatch;
-use rig::plan::patch::options::{AllowOptions, Config, ProbeOptions, ProducerOptions};
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::options::patch::options::{AllowOptions, Config, ProbeOptions, ProducerOptions};
+use rig::plan::syntax::durations::duration;
+use rig::plan::syntax::flag::GivenFlag;
 use rig::process::exit::Failure;
 use rig::run::Attachment;
 use workloads::{Acks, ConsumerMode};

@@ -33,7 +33,7 @@ use place::Place;
 use report::page::page_of_run;
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
-use rig::run::store::RunDir;
+use rig::store::RunDir;
 use rows::{Filter, Rows};
 use tokio::net::TcpListener;
 use tokio::task::spawn_blocking;
@@ -242,7 +242,7 @@ async fn run(State(site): State<Arc<Site>>, AtPath(name): AtPath<String>) -> Res
         let history = History::read(file).map_err(|error| Failure::bad_data(error.to_string()))?;
         let goes_on = verdict.is_none() && rows::is_going_on(run.path());
         let verdict =
-            verdict.unwrap_or_else(|| checkers::judge(&history, &checkers::Options::default()));
+            verdict.unwrap_or_else(|| diagnosis::judge(&history, &checkers::Options::default()));
         let known = if goes_on {
             report::Notices::default()
         } else {

@@ -8,7 +8,7 @@ use campaign::reporting::{FindingLinks, Links, Point, finding_body, page_body, s
 use maud::{Markup, html};
 use report::table::Text;
 use rig::process::exit::Failure;
-use rig::run::store::{self, near};
+use rig::store::{self, near};
 
 use super::pages::{address, page, verdict};
 use super::rows::{Nights, TestCaseInNight};

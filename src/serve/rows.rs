@@ -12,8 +12,8 @@ use campaign::night::{Entry, entries, point};
 use campaign::reporting::Point;
 use campaign::subdirectories;
 use rig::process::exit::Failure;
-use rig::run::build::software_name;
-use rig::run::store::{self, RunDir};
+use rig::store::build::software_name;
+use rig::store::{self, RunDir};
 use serde::{Deserialize, Serialize};
 
 use super::place::{Place, place};

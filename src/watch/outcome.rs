@@ -14,8 +14,8 @@ use report::page::{Known, leave_page};
 use report::plain_text::{sanitized, shell_path};
 use report::terminal::{Shown, verdict_report};
 use rig::process::exit::Failure;
-use rig::run::judge::judge;
-use rig::run::store::{RunDir, TestFile, near, write_json};
+use rig::run::check::judge::judge;
+use rig::store::{RunDir, TestFile, near, write_json};
 use serde::Serialize;
 use tracing::info;
 

@@ -26,17 +26,17 @@ pub(crate) fn trials() -> Vec<Trial> {
         trial("app_runs::application_that_cannot_start_is_rejected", &[Need::Namespaces], rejected),
         trial(
             "app_runs::killed_processor_is_valid",
-            &[Need::Namespaces],
+            &[Need::Namespaces, Need::OneCore],
             killed_processor_is_valid,
         ),
         trial(
             "app_runs::dropped_records_are_lost_and_not_replayed_implicitly",
-            &[Need::Namespaces],
+            &[Need::Namespaces, Need::OneCore],
             dropped_records_are_lost_and_not_replayed_implicitly,
         ),
         trial(
             "app_runs::default_run_exposes_an_early_commit",
-            &[Need::Namespaces],
+            &[Need::Namespaces, Need::OneCore],
             default_run_exposes_an_early_commit,
         ),
     ]

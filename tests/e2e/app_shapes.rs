@@ -19,7 +19,7 @@ use crate::needs::{Need, trial};
 const APPLICATION: &str = "--shaped-application";
 
 pub(crate) fn trials() -> Vec<Trial> {
-    let needs = [Need::Namespaces];
+    let needs = [Need::Namespaces, Need::OneCore];
     vec![
         trial("app_shapes::count_in_memory_is_wrong_and_filter_is_not", &needs, count_in_memory),
         trial("app_shapes::only_accepted_requests_can_be_lost", &needs, accepted_requests),

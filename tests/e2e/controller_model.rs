@@ -9,8 +9,9 @@ use std::process::Command;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use checkers::{CheckStatus, Detail, Verdict, judge};
+use checkers::{CheckStatus, Detail, Verdict};
 use cluster::kafka::Distribution;
+use diagnosis::judge;
 use history::History;
 use history::decision::DecisionValue;
 use import::{MetadataBatch, MetadataStates};

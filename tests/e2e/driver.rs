@@ -172,7 +172,7 @@ pub(crate) fn json(results: &Path, file: &str) -> Value {
 
 /// Returns the history of the latest run, which may be compressed.
 pub(crate) fn history_text(results: &Path) -> String {
-    file_text(&rig::run::store::RunDir::open(results.join("latest")).history())
+    file_text(&rig::store::RunDir::open(results.join("latest")).history())
 }
 
 /// Reads a text file, which may be compressed.

@@ -26,25 +26,23 @@ use crate::needs::machine::python_dir;
 use crate::needs::{Need, trial};
 
 const GUIDE: &str = include_str!("../../docs/guide.md");
-/// A page with one further section that can be run.
-const FOLLOW_UP: &str = include_str!("../../docs/follow-up.md");
 
 /// The heading of a section, its prerequisites, and the function that runs it.
 type Task = (&'static str, &'static [Need], fn(&str));
 
 const TASKS: [Task; 12] = [
-    ("Read a verdict", &[Namespaces], run_plain),
-    ("Test your configuration", &[Namespaces], run_plain),
-    ("Run nightly", &[Namespaces], run_plain),
     ("Test your fork", &[Namespaces, Kafka], run_with_fork),
+    ("Run nightly", &[Namespaces], run_plain),
+    ("A failed night in a few minutes", &[Namespaces, OneCore], run_plain),
     ("Compare with Kafka", &[Namespaces, Kafka], run_plain),
     ("Reproduce an incident", &[Namespaces], run_plain),
     ("Write a regression test", &[Namespaces, Time, OneCore], run_plain),
+    ("Read a verdict", &[Namespaces], run_plain),
+    ("Test your configuration", &[Namespaces], run_plain),
     ("Run the brokers in containers", &[Docker, Kafka, Serial], run_with_fork_and_project),
     ("Test your cluster", &[], run_with_cluster),
     ("Test your application", &[Namespaces, Python], run_with_python),
     ("Test another broker", &[Namespaces, Seaweedfs], run_with_seaweedfs),
-    ("A failed night in a few minutes", &[Namespaces, OneCore], run_plain),
 ];
 
 pub(crate) fn trials() -> Vec<Trial> {
@@ -62,9 +60,7 @@ pub(crate) fn trials() -> Vec<Trial> {
 
 /// Returns the heading and text of each section.
 fn sections() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let further = FOLLOW_UP.split("\n## ").filter(|section| section.contains("```console"));
-    let all = GUIDE.split("\n## ").skip(1).chain(further);
-    all.map(|section| section.split_once('\n').expect("a heading"))
+    GUIDE.split("\n## ").skip(1).map(|section| section.split_once('\n').expect("a heading"))
 }
 
 fn run_plain(heading: &str) {

@@ -26,7 +26,7 @@ pub(crate) fn correct_broker_has_no_findings() {
     let results = TestDir::new();
     // Without a warm-up, a producer may get its producer ID only after the last fault of such a
     // short run, which makes the verdict unknown.
-    let flags = "hunt --format=json --budget=1h --jobs=2 --seed=1 --time-limit=4s --warm-up=2s";
+    let flags = "hunt --format=json --budget=1h --jobs=1 --seed=1 --time-limit=4s --warm-up=2s";
     let hunt = Command::new(PROGRAM)
         .args(flags.split(' '))
         .args(PLAIN_CLIENTS)
@@ -36,10 +36,10 @@ pub(crate) fn correct_broker_has_no_findings() {
         .stderr(Stdio::null())
         .spawn()
         .expect("the process starts");
-    // The fourth run starts only after two have ended.
+    // The third run starts only after two have ended.
     let begun = Instant::now();
-    let is_fourth = |name: &String| name.parse::<u64>().is_ok_and(|seed| seed >= 4);
-    while !run_dirs(&results).iter().any(is_fourth) && begun.elapsed() < RUN_TIMEOUT {
+    let is_third = |name: &String| name.parse::<u64>().is_ok_and(|seed| seed >= 3);
+    while !run_dirs(&results).iter().any(is_third) && begun.elapsed() < RUN_TIMEOUT {
         std::thread::sleep(Duration::from_millis(50));
     }
     for signal in [Signal::SIGTERM, Signal::SIGINT] {

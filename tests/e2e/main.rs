@@ -13,6 +13,7 @@ mod app_shapes;
 mod applications;
 mod bad_input;
 mod bench;
+mod client_crashes;
 mod client_drivers;
 mod clients;
 mod comparison;
@@ -104,6 +105,7 @@ fn main() {
     .chain(app_runs::trials())
     .chain(app_shapes::trials())
     .chain(applications::trials())
+    .chain(client_crashes::trials())
     .chain(client_drivers::trials())
     .chain(compose::trials())
     .chain(compose_file::trials())
@@ -140,11 +142,11 @@ fn runs_on_each_system() -> Vec<Trial> {
         let mut on = |name: &str, needs: &[Need], case: fn(&str)| {
             trials.push(trial(&format!("runs::{system}_{name}"), needs, move || case(system)));
         };
-        // The in-repo broker needs only a backend.
         let (host, image) = if system == "kafka" {
             ([Namespaces, Kafka].as_slice(), [Docker, Kafka, Serial].as_slice())
         } else {
-            ([Namespaces].as_slice(), [Docker, Serial].as_slice())
+            // A debug build needs more than one core for 300 sends a second.
+            ([Namespaces, TwoCores].as_slice(), [Docker, TwoCores, Serial].as_slice())
         };
         on("in_namespaces_is_valid_and_recheck_agrees", host, |system| {
             runs::valid_and_recheck_agrees(system, "namespaces");
@@ -213,7 +215,7 @@ fn whole_runs() -> Vec<Trial> {
     ));
     trials.push(trial(
         "rounds::failed_lane_is_shrunk_to_a_scenario_that_needs_the_bug",
-        &[Namespaces],
+        &[Namespaces, TwoCores],
         rounds::failed_lane_is_shrunk_to_a_scenario_that_needs_the_bug,
     ));
     trials.push(trial(
@@ -397,7 +399,7 @@ fn others() -> Vec<Trial> {
         ),
         trial(
             "nights::killed_nightly_resumes",
-            &[Namespaces, OneCore],
+            &[Namespaces, TwoCores],
             nights::killed_nightly_resumes,
         ),
         trial(

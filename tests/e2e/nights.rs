@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::driver::{PROGRAM, eventually, highwater, output_text, processes_naming};
+use crate::driver::{PROGRAM, eventually, highwater, output_text, processes_naming, within};
 use crate::evidence::TestDir;
 
 const SUITE: &str = r#"
@@ -41,7 +42,7 @@ pub(crate) fn killed_nightly_resumes() {
     let (suite, stored) = (suite.to_string_lossy(), results.to_string_lossy());
     // The scenario's estimated duration must still fit if the other test cases ran one after the other.
     let night =
-        ["nightly", &suite, "--results", &stored, "--budget", "60s", "--jobs", "2", "--seed", "7"];
+        ["nightly", &suite, "--results", &stored, "--budget", "95s", "--jobs", "2", "--seed", "7"];
     let mut child = Command::new(PROGRAM)
         .args(night)
         .stdin(Stdio::null())
@@ -50,7 +51,10 @@ pub(crate) fn killed_nightly_resumes() {
         .spawn()
         .expect("the process starts");
     let dir = || -> Option<PathBuf> { results.join("nightly/latest").canonicalize().ok() };
-    eventually("two runs to have ended", || dir().is_some_and(|dir| entries(&dir).len() >= 2));
+    // That leaves 35 s of the budget to the scenario.
+    within(Duration::from_secs(60), "two runs to have ended", || {
+        dir().is_some_and(|dir| entries(&dir).len() >= 2)
+    });
     child.kill().expect("it runs");
     child.wait().expect("it ends");
     eventually("its runs to be gone", || processes_naming(&stored).is_empty());

@@ -5,9 +5,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
-use rig::plan::flag::GivenFlag;
-use rig::plan::patch::PlanPatch;
-use rig::plan::rounds::draw_cluster;
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::options::rounds::draw_cluster;
+use rig::plan::syntax::flag::GivenFlag;
 use serde_json::{Value, json};
 
 use crate::driver::{PROGRAM, highwater, json, output_text};
@@ -66,7 +66,11 @@ pub(crate) fn failed_lane_is_shrunk_to_a_scenario_that_needs_the_bug() {
     let dir = TestDir::new();
     let damage = r#"for log in lane-s*/*.log; do [ -f "$log" ] && : > "$log"; done"#;
     let (lossy, results) = (lossy_broker(&dir, damage), dir.path().to_string_lossy());
-    let hunt = format!("hunt --seed={SEED} --jobs=1 --random-share=0 --stop-at=1 --format=json");
+    // The recovery limit also bounds the time for reductions, which a slow host would exceed.
+    let hunt = format!(
+        "hunt --seed={SEED} --jobs=1 --random-share=0 --stop-at=1 --recovery-limit=30s \
+         --format=json"
+    );
     let args = hunt.split(' ').chain(["--program", &lossy, "--results", &results]);
     let output = highwater(&args.collect::<Vec<_>>());
     assert_eq!(output.status.code(), Some(1), "{}", output_text(&output));

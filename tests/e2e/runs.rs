@@ -20,13 +20,14 @@ const UNPRIVILEGED_ID: u32 = 65534;
 /// reproduces it.
 pub(crate) fn valid_and_recheck_agrees(system: &str, backend: &str) {
     let results = TestDir::new();
-    // Each fault targets a leader, and outlasts the 3 s send timeout even if it starts late.
-    let script = "1s pause leader as p; 8s heal p; 10s kill leader as k; 17s heal k; \
-                  19s partition clients-from-leader as c; 26s heal c";
+    // Each fault targets a leader, and outlasts the 3 s send timeout even if it starts late. The
+    // paused node may never lead again, so the first probes, which are due by 1.5 s, come before.
+    let script = "3s pause leader as p; 10s heal p; 12s kill leader as k; 19s heal k; \
+                  21s partition clients-from-leader as c; 28s heal c";
     let run = Running::start(
         system,
         results.path(),
-        &["--backend", backend, "--time-limit", "27s", "--nemesis-script", script],
+        &["--backend", backend, "--time-limit", "29s", "--nemesis-script", script],
     );
     let (code, said_then) = run.wait();
     assert_eq!(code, Some(0), "{said_then}");

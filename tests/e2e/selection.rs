@@ -49,7 +49,7 @@ const APPLICATIONS: &[&str] = &[
     "workloads/src/app",
 ];
 const EXISTING_CLUSTERS: &[&str] =
-    &["crates/cluster/src/external", "crates/wire", "nemesis/src/hooks", "src/cli"];
+    &["crates/cluster/src/external", "crates/wire", "nemesis/src/external/hooks", "src/cli"];
 const NIGHTS: &[&str] = &[
     "crates/campaign/src/bisect",
     "crates/campaign/src/findings",
@@ -72,10 +72,11 @@ pub(crate) const SUBJECTS: &[(&str, &[&str])] = &[
     ("app_shapes", APPLICATIONS),
     ("applications", APPLICATIONS),
     ("bench", &["crates/bench", "crates/client"]),
+    ("client_crashes", &["workloads/src/clients"]),
     ("client_drivers", &["drivers", "workloads/src/clients"]),
     ("clients", &["crates/broker/src", "tests/e2e/every_version.rs"]),
     ("comparison", &["crates/campaign/src/comparison"]),
-    ("compose", &["crates/cluster/src/backends/docker", "nemesis/src/hooks", "src/cli"]),
+    ("compose", &["crates/cluster/src/backends/docker", "nemesis/src/external/hooks", "src/cli"]),
     ("compose_file", &["crates/cluster/src/backends/docker", "crates/rig/src/systems"]),
     ("existing_cluster", EXISTING_CLUSTERS),
     ("features", &["crates/campaign/src/replay", "crates/rig/src/plan"]),
@@ -97,7 +98,7 @@ pub(crate) const SUBJECTS: &[(&str, &[&str])] = &[
     ("removals", OTHER_SYSTEMS),
     ("replay", &["crates/campaign/src/replay", "crates/report/src/bundle", "docs/examples"]),
     ("rounds", &["crates/campaign/src/rounds", "workloads/src/lanes"]),
-    ("runs", &["crates/rig/src/run", "nemesis"]),
+    ("runs", &["crates/rig/src/run", "crates/rig/src/store", "nemesis"]),
     ("scenarios", &["crates/rig/src/scenario", "nemesis", "scenarios"]),
     ("system_directory", OTHER_SYSTEMS),
     ("watch", &["checkers/src/windows", "src/watch"]),

@@ -66,7 +66,7 @@ pub(crate) fn consumed_records_that_disappear_later_are_lost() {
     assert_eq!(code, Some(1), "{stderr}");
     let history = fs::File::open(dir.path().join("latest/history.jsonl")).unwrap();
     let whole =
-        checkers::judge(&history::History::read(history).unwrap(), &checkers::Options::default())
+        diagnosis::judge(&history::History::read(history).unwrap(), &checkers::Options::default())
             .ledger
             .unwrap();
     assert!(whole.lost > 0);

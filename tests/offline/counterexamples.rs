@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use rig::plan::patch::PlanPatch;
-use rig::plan::resolve::resolve;
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::options::resolve::resolve;
 
 const COUNTEREXAMPLES: &str =
     include_str!("../../crates/replication/tests/interleavings/counterexamples.txt");

@@ -9,9 +9,8 @@ use std::fs;
 
 use super::{crate_dir, sources};
 
-/// The directories of `checkers/src/` that grant permissions, or that cannot change a verdict.
-const EXEMPT: [&str; 5] =
-    ["model/permissions/", "diagnosis/", "risky_states/", "stats/", "verdict/"];
+/// The parts of `checkers/src/` that grant permissions, or that cannot change a verdict.
+const EXEMPT: [&str; 4] = ["fixture.rs", "measure/", "model/permissions/", "verdict/"];
 
 /// A file, its number of uses, and why they need no permission.
 type Uses = (&'static str, usize, &'static str);
@@ -62,13 +61,13 @@ const READERS: &[Uses] = &[
     ("checks/replication/isr_thrash.rs", 1, SUBJECT),
     ("checks/replication/operator.rs", 1, "another fault can delay a procedure"),
     ("checks/replication/reassignments.rs", 2, SUBJECT),
-    ("lanes/conclusion.rs", 2, "counts exposed records, and attributes a gap"),
-    ("lanes/conditions.rs", 4, "defines the queries for contexts, and lists reassignments"),
-    ("lanes/contexts.rs", 1, SIGNATURE),
-    ("lanes/inheritance.rs", 1, SIGNATURE),
-    ("lanes/lane.rs", 1, SIGNATURE),
-    ("lanes/lane.rs", 1, UNHEALED),
-    ("lanes/observations.rs", 3, SIGNATURE),
+    ("lanes/judge/conclusion.rs", 2, "counts exposed records, and attributes a gap"),
+    ("lanes/rules/conditions.rs", 4, "defines the queries for contexts, and lists reassignments"),
+    ("lanes/judge/contexts.rs", 1, SIGNATURE),
+    ("lanes/judge/inheritance.rs", 1, SIGNATURE),
+    ("lanes/judge/lane.rs", 1, SIGNATURE),
+    ("lanes/judge/lane.rs", 1, UNHEALED),
+    ("lanes/judge/observations.rs", 3, SIGNATURE),
     ("legacy/log_workload/mod.rs", 1, EXPOSURE),
     ("legacy/log_workload/survival.rs", 1, FINAL_READS),
     ("legacy/stalls.rs", 1, "finds a gap in the fault-free intervals"),
@@ -80,7 +79,7 @@ const READERS: &[Uses] = &[
     ("model/removal/mod.rs", 1, "bounds a permission without probes"),
     ("model/replicas/assignments.rs", 1, "a reassignment changes the replicas"),
     ("model/survival/expected_loss.rs", 1, "labels losses, which stay anomalies"),
-    ("registry/events.rs", 1, "reports unknown events"),
+    ("judge/registry/events.rs", 1, "reports unknown events"),
 ];
 
 /// The ways to make an occurrence valid. `True` also matches the imported variant.
@@ -95,9 +94,9 @@ const ALLOWERS: &[Uses] = &[
     ("checks/transactions/last_stable.rs", 1, "a deposed leader responds for a while"),
     ("checks/transactions/read_uncommitted.rs", 1, "read_uncommitted shows aborted records"),
     ("checks/transactions/zombie.rs", 1, "a leader may not know the new epoch yet"),
-    ("lanes/judgment.rs", 1, "the result of a lane without failures"),
+    ("lanes/judge/judgment.rs", 1, "the result of a lane without failures"),
     (
-        "registry/mod.rs",
+        "judge/registry/mod.rs",
         2,
         "applies `--allow`, and makes the problems of the host or the rig unknown",
     ),

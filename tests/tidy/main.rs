@@ -21,6 +21,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("encoding", &[]),
     ("history", &["encoding"]),
     ("checkers", &["history"]),
+    ("diagnosis", &["checkers", "history"]),
     ("import", &["encoding", "history"]),
     ("workloads", &["cluster", "encoding", "history", "schemas", "wire"]),
     ("client", &["cluster", "history", "wire", "workloads"]),
@@ -33,14 +34,28 @@ const EDGES: &[(&str, &[&str])] = &[
     ("broker", &["encoding", "replication"]),
     (
         "rig",
-        &["broker", "checkers", "cluster", "encoding", "history", "import", "nemesis", "workloads"],
+        &[
+            "broker",
+            "checkers",
+            "cluster",
+            "diagnosis",
+            "encoding",
+            "history",
+            "import",
+            "nemesis",
+            "workloads",
+        ],
     ),
-    ("report", &["checkers", "cluster", "history", "import", "nemesis", "rig", "workloads"]),
+    (
+        "report",
+        &["checkers", "cluster", "diagnosis", "history", "import", "nemesis", "rig", "workloads"],
+    ),
     (
         "campaign",
         &[
             "checkers",
             "cluster",
+            "diagnosis",
             "encoding",
             "history",
             "nemesis",
@@ -60,6 +75,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "checkers",
             "client",
             "cluster",
+            "diagnosis",
             "history",
             "import",
             "nemesis",
@@ -157,7 +173,7 @@ fn build_features_has_the_dependencies_of_every_crate() {
 
 #[test]
 fn pure_crates_have_no_io_dependencies_and_forbid_unsafe_code() {
-    for name in ["encoding", "history", "checkers", "import", "replication"] {
+    for name in ["encoding", "history", "checkers", "diagnosis", "import", "replication"] {
         let manifest = fs::read_to_string(crate_dir(name).join("Cargo.toml")).expect("a manifest");
         for impure in ["tokio", "rdkafka", "reqwest", "nix"] {
             assert!(!manifest.contains(&format!("\n{impure}")), "{name} must not need {impure}");
@@ -335,14 +351,14 @@ fn documentation_paths_in_sources_resolve() {
 
 #[test]
 fn every_scenario_is_listed_by_subject() {
-    let page = fs::read_to_string(root().join("docs/scenarios.md")).expect("a page");
+    let page = fs::read_to_string(root().join("docs/reference/scenarios.md")).expect("a page");
     let entries = fs::read_dir(root().join("scenarios")).expect("a directory").flatten();
     let missing: Vec<String> = entries
         .filter(|entry| entry.path().extension().is_some_and(|extension| extension == "toml"))
         .map(|entry| entry.file_name().to_string_lossy().into_owned())
-        .filter(|name| !page.contains(&format!("(../scenarios/{name})")))
+        .filter(|name| !page.contains(&format!("(../../scenarios/{name})")))
         .collect();
-    assert!(missing.is_empty(), "add {missing:?} to docs/scenarios.md");
+    assert!(missing.is_empty(), "add {missing:?} to docs/reference/scenarios.md");
 }
 
 #[test]

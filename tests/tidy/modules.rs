@@ -39,7 +39,7 @@ fn files_form_no_cycle() {
 /// The table at the top of these crates lists their modules from top to bottom.
 #[test]
 fn modules_import_only_from_those_below_them() {
-    for name in ["campaign", "cluster", "workloads"] {
+    for name in ["campaign", "checkers", "cluster", "diagnosis", "nemesis", "workloads"] {
         let text = fs::read_to_string(crate_dir(name).join("src/lib.rs")).expect("a source file");
         let cells =
             text.lines().filter_map(|line| line.strip_prefix("//! | `")?.split(" | ").next());
@@ -60,17 +60,24 @@ fn modules_import_only_from_those_below_them() {
 #[test]
 fn grouped_directories_have_few_children() {
     const MAX_CHILDREN: usize = 15;
-    for (name, path) in [("checkers", "src/diagnosis"), ("cluster", "src")] {
+    for (name, path) in [
+        ("checkers", "src"),
+        ("checkers", "src/lanes"),
+        ("cluster", "src"),
+        ("diagnosis", "src"),
+        ("nemesis", "src"),
+        ("rig", "src/plan"),
+        ("rig", "src/run"),
+    ] {
         let count = fs::read_dir(crate_dir(name).join(path)).expect("a directory").count();
         assert!(count <= MAX_CHILDREN, "{name}/{path} has {count} children, over {MAX_CHILDREN}");
     }
 }
 
 #[test]
-fn verdict_schema_imports_nothing_and_only_the_registry_imports_legacy_checks() {
+fn only_the_judge_imports_legacy_checks() {
     for (module, imported) in top_level(&imports_of("checkers")) {
-        assert_ne!(module, "verdict", "the schema imports {imported}");
-        assert!(imported != "legacy" || module == "registry", "{module} imports legacy");
+        assert!(imported != "legacy" || module == "judge", "{module} imports legacy");
     }
 }
 

@@ -37,7 +37,7 @@ fn measure<const N: usize>(
         group.bench_with_input(BenchmarkId::from_parameter(parameter), &text, |bench, text| {
             bench.iter(|| {
                 history::History::read(black_box(text.as_slice()))
-                    .map(|it| checkers::judge(&it, &checkers::Options::default()))
+                    .map(|it| diagnosis::judge(&it, &checkers::Options::default()))
             });
         });
     }

@@ -12,7 +12,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let begun = Instant::now();
     let history = history::History::read(File::open(&path)?)?;
     let read = begun.elapsed();
-    let verdict = checkers::judge(&history, &checkers::Options::default());
+    let verdict = diagnosis::judge(&history, &checkers::Options::default());
     let judging = begun.elapsed().saturating_sub(read);
     let all = read + judging;
     let stats = &verdict.stats;

@@ -60,7 +60,7 @@ fn main() -> Fallible<()> {
 /// Parses and checks a valid history. Returns the CPU time in seconds.
 fn check(text: &[u8]) -> Fallible<f64> {
     let start = cpu_seconds()?;
-    let verdict = checkers::judge(&history::History::read(text)?, &checkers::Options::default());
+    let verdict = diagnosis::judge(&history::History::read(text)?, &checkers::Options::default());
     if verdict.valid != Validity::True {
         return Err(format!("the generated history is not valid: {}", verdict.headline()).into());
     }

@@ -46,6 +46,7 @@ pub mod driver {
 pub use async_trait::async_trait;
 pub use clients::external::ClientDriver;
 pub use clients::librdkafka::config::{check_settings, transaction_timeout_ms};
+pub use clients::librdkafka::serve_librdkafka_if_requested;
 pub use conformance::{differences, record};
 pub use futures_util::future::BoxFuture;
 pub use queue::clients::QueueClients;

@@ -2,7 +2,7 @@ package mutant;
 
 import java.util.List;
 
-/** Regressions that measure the search. Do not read or run them while you change it. */
+/** Regressions that were written from Kafka's source alone, without a view of the search. */
 final class Unseen {
     static final List<Regression> REGRESSIONS = List.of(
         // The log, its recovery and flushing. The metadata log shares this code, but has no producer IDs.

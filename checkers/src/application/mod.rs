@@ -1,4 +1,4 @@
 //! The model of a user's application, and its checks.
 
-pub(crate) mod checks;
-pub(crate) mod model;
+pub mod checks;
+pub mod model;

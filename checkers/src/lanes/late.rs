@@ -2,10 +2,10 @@
 
 use history::lane::{DelayedApi, GroupRequest, Outcome, Request, Txn, Write};
 
-use super::broken::Broken;
 use super::evidence::LateRequest;
-use super::register::Certainty;
-use super::rule::Rule;
+use super::rules::broken::Broken;
+use super::rules::register::Certainty;
+use super::rules::rule::Rule;
 use super::transactions::Transactions;
 
 #[derive(Debug)]

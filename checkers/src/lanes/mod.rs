@@ -3,57 +3,32 @@
 //!
 //! | subject | file |
 //! |---|---|
-//! | the topic, its configs and replicas, and the user | `metadata.rs`, `cleanup_configs.rs`, `reassignments.rs` |
-//! | a partition's records and producers | `log/`, `lookups.rs`, `timestamps.rs` |
-//! | its last stable offset, for the shared rules | `last_stable.rs` |
-//! | the share group | `share/` |
-//! | log directories and the remote tier | `storage.rs` |
+//! | the topic, its configs, replicas and storage, and the user | `topic/` |
+//! | a partition's records, producers, lookups and last stable offset | `log/` |
 //! | the transactional ID | `transactions.rs` |
-//! | the group and its offsets | `group.rs`, `deletions.rs` |
-//! | the members of a group that has several | `consumers/` |
+//! | the group, its offsets and its members | `groups/` |
+//! | the share group | `share/` |
 //! | the success of each kind of traffic | `traffic.rs` |
 //!
-//! Each model allows both outcomes of an indeterminate request (`register.rs`). No model knows of
-//! restarts or elections, so none of them may change what a lane has observed. A model reports
-//! every broken rule, and every case that a rule cannot decide (`exemptions.rs`). `excuses.rs` then
-//! looks for a permission, and `conclusion.rs` accounts for the records and the missing evidence.
+//! Each model allows both outcomes of an indeterminate request (`rules/register.rs`). No model knows
+//! of restarts or elections, so none of them may change what a lane has observed. A model reports
+//! every broken rule, and every case that a rule cannot decide (`rules/exemptions.rs`). `judge/`
+//! then looks for a permission, and accounts for the records and the missing evidence.
 //!
-//! No model names a cause. `observations.rs` exports the evidence about each failure
-//! (`evidence.rs`) to the recognizers of the diagnosis. If one matches, the failure has the
-//! signature of its cause. Otherwise `contexts.rs` completes the signature with a description of
-//! the lane.
+//! No model names a cause. The recognizers of the diagnosis get the evidence about each failure
+//! (`evidence.rs`). If one matches, the failure has the signature of its cause. Otherwise
+//! `judge/contexts.rs` completes the signature with a description of the lane.
 
-mod broken;
-pub(crate) mod check;
-mod cleanup_configs;
-mod conclusion;
-mod conditions;
-mod consumers;
-mod contexts;
-mod deletions;
 mod evidence;
-mod excuses;
-mod exemptions;
-mod group;
-mod inheritance;
-mod judgment;
-mod lane;
-mod last_stable;
+mod groups;
+mod judge;
 mod late;
 mod log;
-mod lookups;
-mod metadata;
-mod observations;
-mod preset_checks;
-mod reassignments;
-mod register;
-mod rule;
+mod rules;
 mod share;
-mod signature;
-mod storage;
 #[cfg(test)]
 mod tests;
-mod timestamps;
+mod topic;
 mod traffic;
 mod transactions;
 
@@ -68,14 +43,16 @@ use crate::model::replicas::{ReplicatedLog, replicated_logs};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::lane_report::LaneReport;
-pub(crate) use broken::{Detail, Fate};
-use conditions::Conditions;
-pub(crate) use evidence::{LaneEvidence, LateRequest, LostRecord, OutageLength, Site};
-use judgment::Judgment;
-pub(crate) use judgment::Recognize;
-pub(crate) use log::Removal;
-pub(crate) use rule::Rule;
-pub use signature::LaneSignature;
+pub use evidence::{LaneEvidence, LateRequest, LostRecord, OutageLength, Site};
+pub(crate) use judge::check;
+use judge::judgment::Judgment;
+pub use judge::judgment::Recognize;
+use judge::{excuses, inheritance};
+pub use log::Removal;
+pub use rules::broken::{Detail, Fate};
+use rules::conditions::Conditions;
+pub use rules::rule::Rule;
+pub use rules::signature::LaneSignature;
 
 /// Checks each lane of a history, in the order of their names.
 fn with_judgments(
@@ -103,7 +80,7 @@ fn with_judgments(
 }
 
 /// Returns every failure of the lanes, of which a verdict has only the first with each signature.
-pub(crate) fn failures(
+pub fn failures(
     history: &History,
     recognize: Recognize,
 ) -> Vec<(AnomalyKind, Example, Site, LaneEvidence)> {

@@ -17,12 +17,11 @@ use history::History;
 use proptest::prelude::*;
 use serde_json::{Value as Json, json};
 
-use super::judgment::LaneResult;
-use super::register::{Certainty, Register};
-use super::rule::Rule;
+use super::judge::judgment::LaneResult;
+use super::rules::register::{Certainty, Register};
+use super::rules::rule::Rule;
 use super::with_judgments;
 use crate::Validity;
-use crate::diagnosis::lane_signature;
 use crate::model::decisions::Decisions;
 use crate::model::permissions::Permissions;
 use crate::model::replicas::replicated_logs;
@@ -154,12 +153,18 @@ fn judge_lanes(history: &History) -> Vec<LaneResult> {
         history,
         &logs,
         &Permissions::new(history, decisions, &logs),
-        lane_signature,
+        |_, _| None,
         |lane| {
             results.push(lane.result());
         },
     );
     results
+}
+
+/// Returns the signatures that a verdict gives the failures of the first lane, which name causes.
+fn signatures(history: &History) -> Vec<String> {
+    let mut verdict = diagnosis::judge(history, &diagnosis::Options::default());
+    verdict.lanes.remove(0).failures.into_iter().map(|it| it.check).collect()
 }
 
 fn rules(events: &Json) -> Vec<Rule> {
@@ -568,7 +573,7 @@ fn record_that_outlives_the_remote_log_must_stay() {
     let signature = |events: Json| {
         let removed = with(read(&[0]), "/log_start", 1);
         let all = json!([tiered("true"), deletes, produce(1, at(0)), switch, events, removed]);
-        judge_lanes(&history(&all)).remove(0).failures.first().map(|it| it.signature.to_string())
+        signatures(&history(&all)).into_iter().next()
     };
     let configs = json!({"remote.storage.enable": "true", "remote.log.delete.on.disable": "true"});
     let enabled = with(view(), "/topic/configs", configs);
@@ -600,8 +605,7 @@ fn loss_is_attributed_to_a_former_config_only_if_that_explains_it() {
         (&restart, [0, 2], &clean, "recreated"),
         (&restart, [1, 0], &delete, "recreated"),
     ] {
-        let lane = judge_lanes(&history(&json!([start, fault, read(&ids), next]))).remove(0);
-        let signature = lane.failures[0].signature.to_string();
+        let signature = signatures(&history(&json!([start, fault, read(&ids), next]))).remove(0);
         assert_eq!(signature, format!("lane.lost-record.{context}"), "{ids:?} {next}");
     }
 }
@@ -632,8 +636,8 @@ fn signature_names_the_minimum_isr_only_if_it_changed_during_a_fault() {
         (json!([change(DONE), outage(json!([]))]), None),
         (json!([outage(change(DONE)), recreate()]), Some("recreated")),
     ] {
-        let lane = judge_lanes(&history(&json!([events, unmet]))).remove(0);
-        assert_eq!(lane.failures[0].signature.context.as_deref(), context, "{events}");
+        let found = signatures(&history(&json!([events, unmet])));
+        assert_eq!(found[0].split('.').nth(2), context, "{events}");
     }
 }
 
@@ -656,8 +660,8 @@ fn signature_names_the_minimum_isr_only_if_all_replicas_of_a_partition_were_down
         (json!([moved]), vec!["n2"], Some("reassigned")),
     ] {
         let change = while_down(&down, configure("min.insync.replicas", "1", DONE));
-        let lane = judge_lanes(&history(&json!([started, setup, change, unmet]))).remove(0);
-        assert_eq!(lane.failures[0].signature.context.as_deref(), context, "{setup} {down:?}");
+        let found = signatures(&history(&json!([started, setup, change, unmet])));
+        assert_eq!(found[0].split('.').nth(2), context, "{setup} {down:?}");
     }
 }
 
@@ -670,8 +674,7 @@ fn deletion_of_an_unacknowledged_record_has_the_same_context() {
         let last = with(read(&[0]), "/log_start", log_start);
         let events =
             json!([produce(1, LOST), read(&[1]), power_off("n1"), undated("t-0", 0), last]);
-        let lane = judge_lanes(&history_with_defaults(&defaults, &events)).remove(0);
-        assert_eq!(lane.failures[0].signature.to_string(), signature);
+        assert_eq!(signatures(&history_with_defaults(&defaults, &events))[0], signature);
     }
 }
 
@@ -693,8 +696,7 @@ fn signature_names_a_power_loss_only_for_a_logged_deletion_from_a_synced_log() {
         (undated("t-0", 0), 1, "lane.deleted-early"),
     ] {
         let events = json!([produce(1, at(0)), fault, with(read(&[0]), "/log_start", log_start)]);
-        let lane = judge_lanes(&history_with_defaults(&defaults, &events)).remove(0);
-        assert_eq!(lane.failures[0].signature.to_string(), signature);
+        assert_eq!(signatures(&history_with_defaults(&defaults, &events))[0], signature);
     }
 }
 
@@ -706,8 +708,7 @@ fn signature_of_a_rejected_sequence_names_an_earlier_fenced_batch() {
     ] {
         let delayed = with(produce(2, error), "/late", true);
         let events = json!([delayed, idempotent("OUT_OF_ORDER_SEQUENCE_NUMBER")]);
-        let lane = judge_lanes(&history(&events)).remove(0);
-        assert_eq!(lane.failures[0].signature.to_string(), signature);
+        assert_eq!(signatures(&history(&events))[0], signature);
     }
 }
 
@@ -727,9 +728,9 @@ fn lane_is_valid_only_with_all_final_observations() {
 #[test]
 fn verdict_has_the_signature_and_the_records_of_a_lane() {
     let late = with(with(end(false, DONE), "/late", true), "/request/txn/end/txn/number", 0);
-    let verdict = crate::judge(
+    let verdict = diagnosis::judge(
         &history(&json!([in_txn(1), in_txn(2), late, end(true, DONE), "closing", read(&[1, 0])])),
-        &crate::Options::default(),
+        &diagnosis::Options::default(),
     );
     let check = verdict.anomalies["torn-txn"].examples[0].check.as_deref();
     assert_eq!(check, Some("lane.hidden-record.late-end-txn-v1"));

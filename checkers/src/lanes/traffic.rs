@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::lane::{Batch, LogRead, Request, Traffic, Write};
 use history::{History, Unrecorded};
 
-use super::broken::Now;
-use super::metadata::Metadata;
-use super::rule::Rule;
+use super::rules::broken::Now;
+use super::rules::rule::Rule;
+use super::topic::metadata::Metadata;
 use super::transactions::{Transactions, TxnState};
 
 /// The number of different requests that must have failed if a lane did not repeat its traffic.

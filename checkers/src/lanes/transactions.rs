@@ -9,9 +9,9 @@ use std::ops::RangeInclusive;
 
 use history::lane::{Outcome, Producer, Reply, Request, Txn, TxnRequest, Write};
 
-use super::broken::{Now, Subject};
-use super::register::Certainty;
-use super::rule::Rule;
+use super::rules::broken::{Now, Subject};
+use super::rules::register::Certainty;
+use super::rules::rule::Rule;
 
 /// The errors that a coordinator can also return after it has logged a commit.
 const UNDECIDED_ERRORS: &[&str] = &["CONCURRENT_TRANSACTIONS", "COORDINATOR_LOAD_IN_PROGRESS"];

@@ -13,10 +13,10 @@ use history::fault::{Fault, FaultOutcome, Moment, StartEvent};
 use history::{Effect, History};
 
 /// The effects that stop a node's process.
-pub(crate) const STOPPING: &[Effect] = &[Effect::Crash, Effect::Shutdown, Effect::RollingRestart];
+pub const STOPPING: &[Effect] = &[Effect::Crash, Effect::Shutdown, Effect::RollingRestart];
 
 /// Returns true if `fault` stopped a node, or if its heal started one that had exited.
-pub(crate) fn has_restarted(fault: &Fault) -> bool {
+pub fn has_restarted(fault: &Fault) -> bool {
     fault.has_any(STOPPING) || fault.own_exits().next().is_some()
 }
 
@@ -27,7 +27,7 @@ struct Interval {
 }
 
 /// The disjoint intervals of each node, by their start times.
-pub(crate) struct Downtime<'a>(BTreeMap<&'a str, BTreeMap<u64, Interval>>);
+pub struct Downtime<'a>(BTreeMap<&'a str, BTreeMap<u64, Interval>>);
 
 impl<'a> Downtime<'a> {
     pub(crate) fn new(history: &'a History) -> Self {
@@ -51,7 +51,7 @@ impl<'a> Downtime<'a> {
     }
 
     /// Returns the event that reports the exit of `node`, if it was down from `from_ns` to `to_ns`.
-    pub(crate) fn exit_before(&self, node: &str, from_ns: u64, to_ns: u64) -> Option<Moment> {
+    pub fn exit_before(&self, node: &str, from_ns: u64, to_ns: u64) -> Option<Moment> {
         let (_, interval) = self.0.get(node)?.range(..from_ns).next_back()?;
         (to_ns < interval.until_ns).then_some(interval.exited)
     }

@@ -26,7 +26,7 @@ const MIN_TIMEOUT_NS: u64 = 1_000_000_000;
 
 /// The requests whose late arrival has an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Api {
+pub enum Api {
     Produce,
     /// Includes `TxnOffsetCommit`.
     OffsetCommit,
@@ -47,23 +47,23 @@ impl Api {
 
 /// An attempt that may reach a broker after its operation has completed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct OpenRequest<'a> {
-    pub(crate) fault: &'a Fault,
+pub struct OpenRequest<'a> {
+    pub fault: &'a Fault,
     /// The first and last times at which it can arrive.
-    pub(crate) earliest_ns: u64,
-    pub(crate) latest_ns: u64,
+    pub earliest_ns: u64,
+    pub latest_ns: u64,
     /// True if the fault disconnects the client, which then retries without a timeout.
     disconnects: bool,
 }
 
 /// The faults that can hold the requests of one API.
-pub(crate) struct HeldRequests<'a> {
+pub struct HeldRequests<'a> {
     /// Sorted by the start of the fault.
     holds: Vec<OpenRequest<'a>>,
 }
 
 impl<'a> HeldRequests<'a> {
-    pub(crate) fn new(history: &'a History, api: Api) -> Self {
+    pub fn new(history: &'a History, api: Api) -> Self {
         let mut holds: Vec<_> =
             history.faults().possible().filter_map(|it| hold(it, api)).collect();
         holds.sort_by_key(|hold| hold.fault.requested);
@@ -91,10 +91,7 @@ impl<'a> HeldRequests<'a> {
 
     /// Returns the attempts that the client had a reason to retry: it was disconnected, or waited
     /// long enough to time out.
-    pub(crate) fn retried(
-        &self,
-        during_ns: RangeInclusive<u64>,
-    ) -> impl Iterator<Item = OpenRequest<'a>> {
+    pub fn retried(&self, during_ns: RangeInclusive<u64>) -> impl Iterator<Item = OpenRequest<'a>> {
         let has_waited = may_have_timed_out(&during_ns);
         self.during(during_ns).filter(move |hold| has_waited || hold.disconnects)
     }

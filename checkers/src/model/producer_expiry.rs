@@ -17,15 +17,15 @@ use crate::model::producers::Producers;
 const CONFIG: &str = "producer.id.expiration.ms";
 
 /// The copies in one partition that were appended after their producer may have expired.
-pub(crate) struct ExpiredRetries {
+pub struct ExpiredRetries {
     /// The config with its value.
-    pub(crate) config: String,
+    pub config: String,
     offsets: BTreeSet<i64>,
 }
 
 impl ExpiredRetries {
     /// Returns `None` if the run does not set the config, whose default is one day.
-    pub(crate) fn new(history: &History, partition: NameId) -> Option<Self> {
+    pub fn new(history: &History, partition: NameId) -> Option<Self> {
         let configs = &history.plan.as_ref()?["cluster"]["system_config"];
         let expiry_ms: u64 = configs[CONFIG].as_str()?.parse().ok()?;
         let log = history.logs.get(partition as usize)?;
@@ -54,7 +54,7 @@ impl ExpiredRetries {
     }
 
     /// Returns true if there are `offsets`, and each holds such a copy.
-    pub(crate) fn explain(&self, offsets: &[i64]) -> bool {
+    pub fn explain(&self, offsets: &[i64]) -> bool {
         !offsets.is_empty() && offsets.iter().all(|offset| self.offsets.contains(offset))
     }
 }

@@ -5,7 +5,7 @@ use history::{At, History, Operation};
 use rustc_hash::FxHashMap;
 
 /// Returns the event that names the producer of one send. Use [`Producers`] for many.
-pub(crate) fn producer_of<'a>(history: &'a History, send: &Operation) -> Option<&'a ProducerValue> {
+pub fn producer_of<'a>(history: &'a History, send: &Operation) -> Option<&'a ProducerValue> {
     let process = history.processes[send.process as usize];
     let earlier = history.producers.partition_point(|it| it.index < u64::from(send.invoked));
     history.producers[..earlier].iter().map(|it| &it.value).rfind(|it| it.process == process)

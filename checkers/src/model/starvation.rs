@@ -15,7 +15,7 @@ pub(crate) const fn is_stall(interval: &At<StarvedValue>) -> bool {
 }
 
 /// Returns true if a stall overlaps `window`, given in nanoseconds since the run began.
-pub(crate) fn stalled(history: &History, window: &Range<u64>) -> bool {
+pub fn stalled(history: &History, window: &Range<u64>) -> bool {
     overlapping(history, window).any(is_stall)
 }
 

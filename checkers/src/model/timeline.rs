@@ -20,7 +20,7 @@ use super::replicas::{ReplicatedLog, Response, Sample};
 
 /// The observation that implies a [`Claim`].
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Source<'a> {
+pub enum Source<'a> {
     /// A send with acks=all was acknowledged.
     Acknowledgement {
         op: &'a Operation,
@@ -41,25 +41,25 @@ pub(crate) enum Source<'a> {
 }
 
 impl Source<'_> {
-    pub(crate) const fn is_acknowledgement(self) -> bool {
+    pub const fn is_acknowledgement(self) -> bool {
         matches!(self, Self::Acknowledgement { .. } | Self::LaneAcknowledgement)
     }
 }
 
 /// Evidence that all offsets below `end` were committed by `time_ns`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Claim<'a> {
-    pub(crate) end: i64,
-    pub(crate) index: u64,
+pub struct Claim<'a> {
+    pub end: i64,
+    pub index: u64,
     /// The earliest time at which a broker can have made the claim. A consumer buffers records, so
     /// for a poll this is when its last record was sent.
-    pub(crate) since_ns: u64,
-    pub(crate) time_ns: u64,
+    pub since_ns: u64,
+    pub time_ns: u64,
     /// A time at which the record at [`Self::last`] had not been appended.
     pub(crate) sent_ns: u64,
     /// The latest leader epoch in which the offsets can have been committed, if it is known.
-    pub(crate) epoch: Option<i32>,
-    pub(crate) source: Source<'a>,
+    pub epoch: Option<i32>,
+    pub source: Source<'a>,
     /// The number of claims that this one stands for.
     pub(crate) count: u64,
 }
@@ -98,17 +98,17 @@ impl<'a> Claim<'a> {
     }
 
     /// Returns the highest offset that is claimed to be committed.
-    pub(crate) const fn last(&self) -> i64 {
+    pub const fn last(&self) -> i64 {
         self.end.saturating_sub(1)
     }
 }
 
-pub(crate) struct Timeline<'a> {
+pub struct Timeline<'a> {
     pub(crate) log: &'a ReplicatedLog<'a>,
     /// The sends and polls.
     pub(crate) operations: Option<&'a KeyLog>,
     /// The claims of replicas, and then those of each other source. Each part is in history order.
-    pub(crate) claims: Vec<Claim<'a>>,
+    pub claims: Vec<Claim<'a>>,
     /// The samples of leaders, by request time.
     pub(crate) leaders: Vec<&'a Sample<'a>>,
     /// The same, for each leader epoch and node.
@@ -133,9 +133,9 @@ impl<'a> Timeline<'a> {
 }
 
 /// Builds timelines. Holds the events that the history does not group by partition.
-pub(crate) struct Timelines<'a> {
+pub struct Timelines<'a> {
     history: &'a History,
-    pub(crate) downtime: Downtime<'a>,
+    pub downtime: Downtime<'a>,
     responses: BTreeMap<&'a str, Vec<Claim<'a>>>,
     /// Inclusive ranges of the values that were not sent with acks=all. They are sorted, and each
     /// end is the highest so far.
@@ -143,7 +143,7 @@ pub(crate) struct Timelines<'a> {
 }
 
 impl<'a> Timelines<'a> {
-    pub(crate) fn new(history: &'a History) -> Self {
+    pub fn new(history: &'a History) -> Self {
         let mut exempt: BTreeMap<&str, Vec<(i64, i64)>> = BTreeMap::new();
         for range in &history.exempt {
             exempt.entry(&range.key).or_default().push((range.first, range.last));
@@ -154,7 +154,7 @@ impl<'a> Timelines<'a> {
         Self { history, downtime: Downtime::new(history), responses: responses(history), exempt }
     }
 
-    pub(crate) fn of(&self, log: &'a ReplicatedLog<'a>) -> Timeline<'a> {
+    pub fn of(&self, log: &'a ReplicatedLog<'a>) -> Timeline<'a> {
         let history = self.history;
         let mut samples: Vec<&Sample<'_>> = log.samples.iter().collect();
         samples.sort_by_key(|sample| sample.requested_ns);

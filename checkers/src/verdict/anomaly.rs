@@ -12,7 +12,7 @@ macro_rules! anomalies {
     })*) => {
         /// A kind of anomaly.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(crate) enum AnomalyKind {
+        pub enum AnomalyKind {
             $($($variant,)*)*
             /// An anomaly of a user-defined checker, which states the class of each finding.
             Custom(&'static str),
@@ -22,7 +22,7 @@ macro_rules! anomalies {
             pub(crate) const BUILT_IN: &[Self] = &[$($(Self::$variant,)*)*];
 
             /// Returns the name used in reports, JSON and `--allow`.
-            pub(crate) const fn name(self) -> &'static str {
+            pub const fn name(self) -> &'static str {
                 match self {
                     $($(Self::$variant => $name,)*)*
                     Self::Custom(name) => name,
@@ -44,7 +44,7 @@ macro_rules! anomalies {
             }
 
             /// Returns the class of its findings, unless they depend on a timeout.
-            pub(crate) const fn class(self) -> Class {
+            pub const fn class(self) -> Class {
                 match self {
                     $($(Self::$variant)|* => Class::$class,)*
                     Self::Custom(_) => Class::Safety,
@@ -332,7 +332,7 @@ anomalies! {
 }
 
 impl AnomalyKind {
-    pub(crate) fn named(name: &str) -> Option<Self> {
+    pub fn named(name: &str) -> Option<Self> {
         Self::BUILT_IN.iter().copied().find(|kind| kind.name() == name)
     }
 }

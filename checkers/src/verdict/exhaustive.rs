@@ -5,7 +5,7 @@ use std::cell::Cell;
 use crate::verdict::MAX_EXAMPLES;
 
 /// The maximum number of examples per anomaly that an exhaustive check keeps.
-pub(crate) const MAX_OCCURRENCES: usize = 10_000;
+pub const MAX_OCCURRENCES: usize = 10_000;
 
 thread_local! {
     // Checkers create their own `Findings`, so a parameter would have to pass through all of them.

@@ -147,7 +147,7 @@ impl Verdict {
 mod tests {
     use serde_json::json;
 
-    use crate::diagnosis::fixture::Fixture;
+    use crate::fixture::Fixture;
 
     #[test]
     fn stored_evidence_is_read_whole() {

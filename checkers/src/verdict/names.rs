@@ -1,6 +1,6 @@
 //! The checker names and check IDs that a verdict's summaries look up.
 
-pub(crate) const APPLICATION: &str = "application";
+pub const APPLICATION: &str = "application";
 pub(crate) const CLIENT_DRIVER: &str = "client-driver";
 pub(crate) const EXPOSURE: &str = "exposure";
 pub(crate) const IDLE_GROUPS: &str = "idle-groups";

@@ -60,7 +60,7 @@ impl Sentence {
 
     /// Converts a text whose citations are listed beside it, such as an example's. `index N` is a
     /// citation only if `events` has N.
-    pub(crate) fn citing(text: &str, events: &[u64]) -> Self {
+    pub fn citing(text: &str, events: &[u64]) -> Self {
         let mut pieces = text.split("index ");
         let first = Self::new(pieces.next().unwrap_or_default());
         pieces.fold(first, |sentence, piece| {

@@ -26,7 +26,7 @@ use std::io::{self, BufRead, Seek};
 
 use history::{History, ReadError};
 
-use crate::judging::{Options, judge};
+use crate::judge::{self, Options};
 use crate::verdict::Verdict;
 use splitter::Splitter;
 use tail::Tail;
@@ -112,5 +112,10 @@ pub fn check_in_windows(
 fn check(window: Window) -> Result<CheckedWindow, ReadError> {
     let (text, origins) = window.into_history()?;
     let history = History::read(text.as_slice())?;
-    Ok(CheckedWindow { verdict: judge(&history, &Options::default()), text, history, origins })
+    Ok(CheckedWindow {
+        verdict: judge::without_causes(&history, &Options::default()),
+        text,
+        history,
+        origins,
+    })
 }

@@ -6,7 +6,7 @@ use hdrhistogram::Histogram;
 use history::{Event, Function, Key, Kind, Outcome};
 
 use super::window::send_of;
-use crate::stats::{DIGITS, GapTracker, keep_longer, quantiles};
+use crate::measure::stats::{DIGITS, GapTracker, keep_longer, quantiles};
 use crate::verdict::stats::{Availability, FunctionStats, Stats};
 
 #[derive(Default)]

@@ -1,6 +1,6 @@
 //! Gives the brokers of a recorded run other IDs, which must not change its verdict.
 
-use checkers::judge;
+use diagnosis::judge;
 use history::History;
 use serde_json::{Value, json};
 

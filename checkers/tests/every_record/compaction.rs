@@ -175,7 +175,7 @@ fn has_aborted_successor(run: &Run, record: &Record) -> Option<Mutant> {
 
 fn verdict(events: &[Json]) -> Result<Verdict, Failed> {
     let text: String = events.iter().map(|it| it.to_string() + "\n").collect();
-    Ok(checkers::judge(&History::read(text.as_bytes())?, &checkers::Options::default()))
+    Ok(diagnosis::judge(&History::read(text.as_bytes())?, &checkers::Options::default()))
 }
 
 pub(crate) fn mutate(history: &str, tally: &mut Tally) -> Result<(), Failed> {

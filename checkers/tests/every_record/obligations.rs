@@ -2,7 +2,8 @@
 
 use std::fmt::Write as _;
 
-use checkers::{CheckStatus, Detail, Validity, Verdict, judge};
+use checkers::{CheckStatus, Detail, Validity, Verdict};
+use diagnosis::judge;
 use history::History;
 use libtest_mimic::Failed;
 

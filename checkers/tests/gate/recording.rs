@@ -6,7 +6,8 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use checkers::{Detail, Verdict, judge};
+use checkers::{Detail, Verdict};
+use diagnosis::judge;
 use history::History;
 use history::fault::Fault;
 use libtest_mimic::Failed;

@@ -24,7 +24,7 @@ fn verdict(check: &str, events: &[Value]) -> Verdict {
             "f": f, "value": value});
         line.to_string() + "\n"
     });
-    checkers::judge(
+    diagnosis::judge(
         &history::History::read(lines.collect::<String>().as_bytes()).unwrap(),
         &checkers::Options::default(),
     )
@@ -238,7 +238,7 @@ fn overdue_retention_in_an_older_history_is_a_liveness_finding() {
         "waited_ms": 20_000});
     let line = json!({"index": 0, "time": 1, "process": "observer", "type": "info", "f": "extra",
         "value": value});
-    let verdict = checkers::judge(
+    let verdict = diagnosis::judge(
         &history::History::read(format!("{line}\n").as_bytes()).unwrap(),
         &checkers::Options::default(),
     );

@@ -17,7 +17,7 @@ const DEFAULT_CASES: u64 = 3_000;
 /// Checks the first `length` lines of a case, and returns the verdict or the violated property.
 fn check(case: &Case, length: usize) -> Result<Verdict, String> {
     let text = case.lines[..length].concat();
-    let verdict = checkers::judge(
+    let verdict = diagnosis::judge(
         &history::History::read(text.as_bytes()).map_err(|error| error.to_string())?,
         &checkers::Options::default(),
     );
@@ -127,7 +127,7 @@ fn verdict_agrees_with_the_transaction_model() {
             line_ends.push(text.len());
         });
         *triggered.entry(truth.triggered_at.and(shape.bug)).or_insert(0) += 1;
-        let verdict = checkers::judge(
+        let verdict = diagnosis::judge(
             &history::History::read(text.as_slice()).unwrap(),
             &checkers::Options::default(),
         );
@@ -137,7 +137,7 @@ fn verdict_agrees_with_the_transaction_model() {
         };
         assert_eq!(violated(&shape, &truth, &verdict), None, "{}", context(&verdict));
         let last = rng.random_range(0..line_ends.len() - 1);
-        let verdict = checkers::judge(
+        let verdict = diagnosis::judge(
             &history::History::read(&text[..line_ends[last]]).unwrap(),
             &checkers::Options::default(),
         );

@@ -37,7 +37,7 @@ fn shapes() -> impl Strategy<Value = Shape> {
 
 fn judge(events: &[Event]) -> Result<Verdict, TestCaseError> {
     history::History::read(jsonl(events).as_slice())
-        .map(|it| checkers::judge(&it, &checkers::Options::default()))
+        .map(|it| diagnosis::judge(&it, &checkers::Options::default()))
         .map_err(|error| TestCaseError::fail(error.to_string()))
 }
 
@@ -143,7 +143,7 @@ proptest! {
     #[test]
     fn truncated_correct_history_is_never_invalid(shape in shapes(), cut in any::<Index>()) {
         let text = jsonl(&events(&shape));
-        let verdict = checkers::judge(&history::History::read(&text[..cut.index(text.len())]).expect("a truncated history must parse"), &checkers::Options::default());
+        let verdict = diagnosis::judge(&history::History::read(&text[..cut.index(text.len())]).expect("a truncated history must parse"), &checkers::Options::default());
         prop_assert_ne!(verdict.valid, Validity::False, "{:#?}", verdict);
     }
 

@@ -36,7 +36,7 @@ impl Lines {
 
     fn judge(&self) -> Verdict {
         match history::History::read(self.0.as_bytes())
-            .map(|it| checkers::judge(&it, &checkers::Options::default()))
+            .map(|it| diagnosis::judge(&it, &checkers::Options::default()))
         {
             Ok(verdict) => verdict,
             Err(error) => panic!("{error}"),

@@ -276,8 +276,9 @@ impl Fault {
 /// catalog as text, because this crate must not depend on the nemesis.
 pub(crate) fn check_completeness() -> Result<(), Failed> {
     let names: BTreeSet<&str> = FAULTS.iter().map(|fault| fault.name.as_str()).collect();
-    let source = crate::source("nemesis/src/catalog.rs");
-    let listed = source.matches(" = f::").count();
+    let source = crate::source("nemesis/src/faults/mod.rs");
+    let catalog = source.split("\ncatalog! {").nth(1).and_then(|rest| rest.split('}').next());
+    let listed = catalog.unwrap_or_default().matches(" = ").count();
     if names.len() != listed {
         return Err(
             format!("the catalog has {listed} faults, but record.sh injected {names:?}").into()

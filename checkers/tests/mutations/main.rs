@@ -144,7 +144,7 @@ fn check_prefixes() -> Result<(), Failed> {
         let mut ends: Vec<_> = (1..).zip(text.match_indices('\n').map(|(end, _)| end)).collect();
         ends.shuffle(&mut ChaCha8Rng::seed_from_u64(stream(name, 0)));
         for (lines, end) in ends.into_iter().take(count) {
-            let verdict = checkers::judge(
+            let verdict = diagnosis::judge(
                 &history::History::read(&text.as_bytes()[..=end])?,
                 &checkers::Options::default(),
             );

@@ -107,7 +107,7 @@ impl Trace {
     }
 
     pub(crate) fn verdict(&self) -> Result<Verdict, Failed> {
-        Ok(checkers::judge(
+        Ok(diagnosis::judge(
             &history::History::read(self.text().as_bytes())?,
             &checkers::Options::default(),
         ))

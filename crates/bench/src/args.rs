@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use rig::plan::secrets;
-use rig::plan::system::BackendKind;
+use rig::plan::nodes::system::BackendKind;
+use rig::plan::syntax::secrets;
 use rig::process::output::OutputArgs;
 
 use super::{Measure, RecordSize, WarmUp};
@@ -36,7 +36,7 @@ pub struct BenchArgs {
     /// Measurement time per phase.
     ///
     /// Applies to the produce, consume, fetch and latency phases.
-    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = rig::plan::durations::duration)]
+    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = rig::plan::syntax::durations::duration)]
     pub duration: Duration,
     /// Warm-up time before each phase.
     ///
@@ -84,7 +84,7 @@ pub struct BenchArgs {
     #[arg(long, value_name = "IMAGE")]
     pub(crate) kafka_image: Option<String>,
     /// Timeout for cluster startup.
-    #[arg(long, default_value = "120s", value_name = "TIME", value_parser = rig::plan::durations::duration)]
+    #[arg(long, default_value = "120s", value_name = "TIME", value_parser = rig::plan::syntax::durations::duration)]
     pub(crate) ready_limit: Duration,
     /// Seed for payloads and cluster IDs.
     ///

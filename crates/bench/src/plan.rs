@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::probe::TopicSpec;
 use history::Capability;
-use rig::plan::patch::options::{ClusterOptions, Config};
+use rig::plan::options::patch::options::{ClusterOptions, Config};
 use rig::plan::{ClusterPlan, fresh_seed};
 use rig::process::exit::Failure;
 use serde::Serialize;

@@ -11,7 +11,7 @@ use cluster::kafka::find_java;
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
 use rig::run::Prepared;
-use rig::run::store::{RunDir, now_text, write_json};
+use rig::store::{RunDir, now_text, write_json};
 use tracing::{info, warn};
 
 use super::file::BenchFile;

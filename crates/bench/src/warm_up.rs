@@ -33,7 +33,7 @@ impl WarmUp {
         if text.trim().eq_ignore_ascii_case("auto") {
             return Ok(Self::UntilSteady);
         }
-        rig::plan::durations::duration(text)
+        rig::plan::syntax::durations::duration(text)
             .map(Self::For)
             .map_err(|error| format!("{error}; or auto"))
     }

@@ -191,6 +191,9 @@ impl Node {
         if config.roles.broker {
             tokio::spawn(Arc::clone(&services).follow_metadata(epoch_for_metadata, applied));
         }
+        if config.roles.controller {
+            control.handle.spawn(Arc::clone(&services).notice_dead_voters());
+        }
         let controller_listener = watch::Sender::new(false);
         Ok(Self { config, files, services, lifecycle, directory, control, controller_listener })
     }

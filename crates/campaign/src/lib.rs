@@ -12,7 +12,7 @@
 //! | `reporting/` | the report of a night or a hunt |
 //! | `findings/` | the register, which follows each defect from night to night |
 //! | `known/` | known issues |
-//! | `diagnosis/` | the findings of a stored run |
+//! | `run_findings/` | the findings of a stored run |
 //! | `migrate/` | the formats of the stored JSON files, and their upgrades |
 //! | `stored_file.rs` | reads those files |
 //! | `result/` | findings, and the result of one job |
@@ -23,7 +23,6 @@
 pub mod bisect;
 mod code_coverage;
 pub mod comparison;
-mod diagnosis;
 mod directories;
 pub mod findings;
 pub mod follow_up;
@@ -37,6 +36,7 @@ pub mod replay;
 pub mod reporting;
 mod result;
 pub mod rounds;
+mod run_findings;
 mod runner;
 pub mod stored_file;
 pub mod track_record;

@@ -32,7 +32,7 @@ import org.objectweb.asm.tree.MethodNode;
 
 /**
  * Prints a line for each method of the measured classes, and one for each other class. The format is
- * described in {@code docs/coverage.md}.
+ * described in {@code docs/reference/nights.md}.
  *
  * <p>Each line has a hash of the code. It ignores what an edit elsewhere in the file changes: line
  * numbers, the order of the constant pool, and the numbers in the names that compilers generate.

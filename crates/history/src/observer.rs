@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use crate::clients::application::{APPLICATION, ApplicationValue};
-use crate::clients::client::{CLIENT, ClientValue};
+use crate::clients::client::{CLIENT, ClientCrashValue, ClientValue};
 use crate::clients::commits::{
     COMMIT, COMMITTED, COMMITTED_UNREAD, CONSUMER_GROUP, CommitValue, CommittedUnreadValue,
     CommittedValue, ConsumerGroupValue,
@@ -154,6 +154,7 @@ observer_events! {
     Shortage(ShortageValue) = SHORTAGE, "a resource exhaustion report";
     RigFailure(RigFailureValue) = RIG_FAILURE, "a failure of the rig";
     Client(ClientValue) = CLIENT, "a client driver event";
+    ClientCrash(ClientCrashValue) = "client-crash", "a crash of a client library";
     Busy(BusyValue) = BUSY, "an interval of CPU contention";
     Starved(StarvedValue) = STARVED, "an interval of CPU starvation";
     Wait(WaitValue) = WAIT, "the result of a wait";

@@ -19,7 +19,7 @@ use crate::vocabulary::field::Field;
 
 pub(crate) const UNKNOWN_TEXT: &str = "unrecognized format; expected a log with times or levels, a \
     header with columns for event, topic and value, JSON rows, a history, or console consumer output \
-    with print.partition and print.offset (see docs/import.md); for any other log, use --from \
+    with print.partition and print.offset (see docs/incidents.md); for any other log, use --from \
     client-log or --from broker-log";
 /// The magic numbers of bzip2, xz, 7-Zip and LZ4.
 const OTHER_COMPRESSIONS: [&[u8]; 4] = [b"BZh", b"\xfd7zXZ", b"7z\xbc\xaf", b"\x04\x22\x4d\x18"];

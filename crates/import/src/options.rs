@@ -30,7 +30,7 @@ pub enum LogKind {
     Client,
 }
 
-/// Options for [`convert`](crate::convert). `docs/import.md` describes the corresponding flags.
+/// Options for [`convert`](crate::convert). `docs/incidents.md` describes the corresponding flags.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Options {
     /// The format of files whose format is not detected.

@@ -77,7 +77,7 @@ mod tests {
 {"index":1,"time":9,"process":"nemesis","type":"info","f":"stop","value":{"id":1,"phase":"done","outcome":"installed"}}
 "#;
         let history = History::read(text.as_bytes()).unwrap();
-        let windows = checkers::judge(&history, &checkers::Options::default()).stats.fault_windows;
+        let windows = diagnosis::judge(&history, &checkers::Options::default()).stats.fault_windows;
         assert_eq!([windows[0].start_ns, from_requests(&history, &windows)[0].start_ns], [9, 6]);
     }
 

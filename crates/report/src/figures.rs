@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::Verdict;
-use checkers::diagnosis::transaction_log::is_transaction;
 use checkers::{Availability, cluster_gaps, partition_gaps};
+use diagnosis::transaction_log::is_transaction;
 use history::{Change, History, NameId, Outcome, Probe};
 use serde::{Deserialize, Serialize};
 
@@ -291,7 +291,7 @@ mod tests {
             let _ = writeln!(text, "{{\"index\":{index},{line}}}");
         }
         let history = History::read(text.as_bytes()).unwrap();
-        figures(&history, &checkers::judge(&history, &checkers::Options::default()), warm_up_ms)
+        figures(&history, &diagnosis::judge(&history, &checkers::Options::default()), warm_up_ms)
     }
 
     #[test]

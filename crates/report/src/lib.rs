@@ -9,7 +9,7 @@ pub mod explain;
 mod fault_context;
 pub mod figures;
 #[cfg(test)]
-#[path = "../../../checkers/src/diagnosis/fixture.rs"]
+#[path = "../../../checkers/src/fixture.rs"]
 #[allow(dead_code, reason = "the tests of the diagnosis use the rest")]
 mod fixture;
 pub mod inputs;

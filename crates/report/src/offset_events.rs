@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::str::FromStr;
 
-use checkers::diagnosis::history_lines::source_of;
-use checkers::diagnosis::transaction_log::is_transaction;
-use checkers::diagnosis::{epoch_in, node_list, probes_of};
+use diagnosis::history_lines::source_of;
+use diagnosis::transaction_log::is_transaction;
+use diagnosis::{epoch_in, node_list, probes_of};
 use history::PartitionName;
 use history::fault::{Fault, FaultEvent, FaultPhase, FaultValue};
 use history::source::Origin;

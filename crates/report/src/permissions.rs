@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::counted;
-use checkers::diagnosis::history_lines::cited_by_line;
 use checkers::{Anomaly, Example, UsedPermission, Validity};
+use diagnosis::history_lines::cited_by_line;
 
 use crate::plain_text::sanitized;
 

@@ -10,13 +10,13 @@ mod tests;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use checkers::diagnosis::anomaly_order::rank;
 use checkers::{Anomaly, CheckerReport, Example, LaneSignature, Validity};
 use checkers::{HOST_CHECKERS, RIG, Verdict, counted};
+use diagnosis::anomaly_order::rank;
 use history::OMITTED_PREFIX;
 use nemesis::FaultKind;
 use rig::plan::text::drawn_text;
-use rig::run::store::{RunDir, TestFile, near};
+use rig::store::{RunDir, TestFile, near};
 
 use self::brief::brief_report;
 use self::invalid::invalid_summary;

@@ -1,4 +1,4 @@
-use checkers::diagnosis::diagnose;
+use diagnosis::diagnose;
 use serde_json::json;
 
 use super::explain::{Context, explain, explanation_report, subjects};
@@ -14,11 +14,11 @@ fn explain_selector_accepts_offset_record_id_anomaly_or_cause() {
     fixture.leader(2, 2, 1, &[2]).send(1, 21).send(2, 22).send(3, 23).read(&[10, 21, 22, 23]);
     let history = fixture.history();
     let diagnoses =
-        [diagnose(&history, &checkers::judge(&history, &checkers::Options::default())).remove(0)];
+        [diagnose(&history, &diagnosis::judge(&history, &checkers::Options::default())).remove(0)];
     let select = |text| {
         subjects(
             &history,
-            &checkers::judge(&history, &checkers::Options::default()),
+            &diagnosis::judge(&history, &checkers::Options::default()),
             &diagnoses,
             Some(text),
         )
@@ -48,7 +48,7 @@ fn timeline_shows_a_cited_fetch() {
     });
     fixture.observe("fetch", fetch).leader(1, 0, 1, &[1]);
     let history = fixture.history();
-    let verdict = checkers::judge(&history, &checkers::Options::default());
+    let verdict = diagnosis::judge(&history, &checkers::Options::default());
     let context = Context {
         history: &history,
         verdict: &verdict,
@@ -96,7 +96,7 @@ fn verdict_names_the_omitted_episodes() {
         let mut fixture = Fixture::default();
         fixture.observe("episodes", json!({ "other": true, "two leaders fail": is_completed }));
         let rows =
-            summary_rows(&checkers::judge(&fixture.history(), &checkers::Options::default()));
+            summary_rows(&diagnosis::judge(&fixture.history(), &checkers::Options::default()));
         assert!(rows.contains(&("episodes", expected.to_owned())), "{rows:?}");
     }
 }
@@ -107,7 +107,7 @@ fn explain_shows_the_commit_and_the_kill_that_lost_an_application_record() {
     fixture.declare("processor", "at-least-once").offsets(0, "app1").inputs(10..13).outputs(&[10]);
     fixture.offsets(3, "app1").fault("kill", "app1").heal().idle().read_application();
     let history = fixture.history();
-    let verdict = checkers::judge(&history, &checkers::Options::default());
+    let verdict = diagnosis::judge(&history, &checkers::Options::default());
     let diagnoses = diagnose(&history, &verdict);
     let context = Context {
         history: &history,

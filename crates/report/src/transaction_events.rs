@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use checkers::diagnosis::transaction_log::{logged_at, samples};
+use diagnosis::transaction_log::{logged_at, samples};
 use history::{At, History, LsoValue, TxnEnd, TxnInitValue};
 
 use crate::timeline_event::{Actor, OffsetEvent};

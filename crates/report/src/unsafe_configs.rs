@@ -6,12 +6,12 @@
 use std::path::Path;
 
 use checkers::Verdict;
-use checkers::diagnosis::causes::{Cause, Weakness};
-use checkers::diagnosis::{Basis, Diagnosis, diagnose};
+use diagnosis::causes::{Cause, Weakness};
+use diagnosis::{Basis, Diagnosis, diagnose};
 use history::History;
 use rig::plan::Plan;
-use rig::plan::config_file::Applied;
-use rig::run::store::RunDir;
+use rig::plan::options::config_file::Applied;
+use rig::store::RunDir;
 
 fn weakness_of(config: &Applied) -> Option<Weakness> {
     match (config.name.as_str(), config.value.as_str()) {

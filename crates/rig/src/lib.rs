@@ -7,4 +7,5 @@ pub mod plan;
 pub mod process;
 pub mod run;
 pub mod scenario;
+pub mod store;
 pub mod systems;

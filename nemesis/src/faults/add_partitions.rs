@@ -16,12 +16,14 @@ use rand::seq::IteratorRandom as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
+use crate::fault::form::{Matches, StepForm};
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{
+    FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims,
+};
 use crate::fault::{Context, Fault};
-use crate::form::{Matches, StepForm};
-use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
-use crate::target::TargetError;
+use crate::nodes::target::TargetError;
 
 const MAX_COUNT: u16 = 1_000;
 /// Timeout for `CreatePartitions`. The wait for the new leaders gets the same time.

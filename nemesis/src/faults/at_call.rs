@@ -19,10 +19,10 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
 use super::restart_nodes::restart_after_io_errors;
-use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
 use crate::fault::Fault;
-use crate::form::Matches;
-use crate::outcome::{Outcome, TargetResults, millis};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
+use crate::fault::form::Matches;
+use crate::fault::outcome::{Outcome, TargetResults, millis};
 
 /// Time allowed for a running node to make a randomly chosen call.
 const RUNNING_CALL_TIMEOUT: Duration = Duration::from_millis(1500);

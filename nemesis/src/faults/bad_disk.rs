@@ -8,9 +8,9 @@ use cluster::{Cluster, DiskFault, NodeName};
 use history::fault::FaultTargets;
 use serde_json::json;
 
-use crate::args::{BuildResult, FaultArgs, Resolved};
 use crate::fault::Fault;
-use crate::outcome::{Outcome, TargetResults};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved};
+use crate::fault::outcome::{Outcome, TargetResults};
 
 #[derive(Debug)]
 pub(crate) struct DiskArgs(pub(crate) DiskFault);

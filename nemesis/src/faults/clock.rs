@@ -14,11 +14,13 @@ use rand::RngExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
-use crate::form::StepForm;
-use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
+use crate::fault::form::StepForm;
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{
+    FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims,
+};
 
 /// Time allowed for a jump to become visible. Nodes reread their offset file once a second.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(4);

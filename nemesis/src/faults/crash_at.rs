@@ -6,8 +6,8 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::at_call::{AtCallArgs, CallAction, named_side};
-use crate::form::StepForm;
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::form::StepForm;
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "crash-at",

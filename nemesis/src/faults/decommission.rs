@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 
 use super::procedure::Procedure;
 use super::restart_nodes::start_if_down;
-use crate::args::{BuildResult, FaultArgs, Resolved, shared};
-use crate::form::StepForm;
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, shared};
+use crate::fault::form::StepForm;
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "decommission",

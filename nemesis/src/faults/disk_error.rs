@@ -4,9 +4,9 @@ use cluster::DiskFault;
 use history::Effect;
 
 use super::bad_disk::DiskArgs;
-use crate::args::shared;
-use crate::form::StepForm;
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::shared;
+use crate::fault::form::StepForm;
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "disk-error",

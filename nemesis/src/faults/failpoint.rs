@@ -18,11 +18,11 @@ use history::fault::{Evidence, FaultTargets};
 use serde_json::{Value, json};
 
 use super::restart_nodes::start_if_down;
-use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
 use crate::fault::Fault;
-use crate::form::{Matches, StepForm};
-use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
+use crate::fault::form::{Matches, StepForm};
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static HOLD: FaultSpec = FaultSpec {
     name: "hold-thread",

@@ -11,11 +11,13 @@ use history::fault::FaultTargets;
 use rand::RngExt as _;
 use serde_json::json;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
 use crate::fault::Fault;
-use crate::form::{Matches, StepForm};
-use crate::outcome::{Outcome, Status, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
+use crate::fault::form::{Matches, StepForm};
+use crate::fault::outcome::{Outcome, Status, TargetResults};
+use crate::fault::spec::{
+    FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims,
+};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "impair",

@@ -13,12 +13,14 @@ use serde_json::json;
 use super::intercept_clients::{
     check_action, check_error_among, other_api, rejection, side, side_and_api,
 };
-use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
 use crate::fault::Fault;
-use crate::form::{Matches, StepForm};
-use crate::outcome::{Outcome, TargetResults};
-use crate::selector::Selector;
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
+use crate::fault::form::{Matches, StepForm};
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{
+    FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims,
+};
+use crate::nodes::selector::Selector;
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "intercept",

@@ -15,12 +15,14 @@ use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use serde_json::{Value, json};
 
-use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
 use crate::fault::Fault;
-use crate::form::{Matches, StepForm};
-use crate::outcome::{Outcome, TargetResults};
-use crate::selector::Selector;
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
+use crate::fault::form::{Matches, StepForm};
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{
+    FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims,
+};
+use crate::nodes::selector::Selector;
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "intercept-clients",

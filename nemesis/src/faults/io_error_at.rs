@@ -8,9 +8,9 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::at_call::{AtCallArgs, CallAction, named};
-use crate::args::SharedArgs;
-use crate::form::{Matches, StepForm};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::SharedArgs;
+use crate::fault::form::{Matches, StepForm};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "io-error-at",

@@ -11,11 +11,11 @@ use history::fault::{Evidence, FaultTargets};
 use serde_json::json;
 
 use super::restart_nodes::restart_nodes;
-use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::Fault;
-use crate::form::StepForm;
-use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, shared};
+use crate::fault::form::StepForm;
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "kill",

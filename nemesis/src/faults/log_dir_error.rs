@@ -10,11 +10,11 @@ use history::fault::FaultTargets;
 use history::{Effect, Key};
 use rand::RngExt as _;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
+use crate::fault::form::StepForm;
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 use crate::fault::{Context, Fault};
-use crate::form::StepForm;
-use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 /// Default time for the broker to notice. It checkpoints high watermarks every 5 s.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(7);

@@ -9,11 +9,11 @@ use history::Effect;
 use history::fault::{Evidence, FaultTargets};
 
 use super::kill::Kill;
-use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::Fault;
-use crate::form::StepForm;
-use crate::outcome::Outcome;
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, shared};
+use crate::fault::form::StepForm;
+use crate::fault::outcome::Outcome;
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "lose-tail",

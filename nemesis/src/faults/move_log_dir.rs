@@ -11,9 +11,9 @@ use history::{Effect, Key};
 use serde_json::{Value, json};
 
 use super::procedure::Procedure;
-use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
-use crate::form::StepForm;
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
+use crate::fault::form::StepForm;
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "move-log-dir",

@@ -10,13 +10,15 @@ use history::Effect;
 use history::fault::FaultTargets;
 use serde_json::json;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
 use crate::fault::Fault;
-use crate::form::{Matches, StepForm};
-use crate::outcome::{Outcome, Status, TargetResults};
-use crate::partition::PartitionKind;
-use crate::selector::Selector;
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
+use crate::fault::form::{Matches, StepForm};
+use crate::fault::outcome::{Outcome, Status, TargetResults};
+use crate::fault::spec::{
+    FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims,
+};
+use crate::nodes::partition::PartitionKind;
+use crate::nodes::selector::Selector;
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "partition",

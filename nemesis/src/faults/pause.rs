@@ -10,11 +10,13 @@ use history::Effect;
 use history::fault::FaultTargets;
 use serde_json::json;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
-use crate::form::StepForm;
-use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
+use crate::fault::form::StepForm;
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{
+    FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims,
+};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "pause",
@@ -117,8 +119,8 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
-    use crate::situation::{Leadership, Situation};
-    use crate::target::NodeTarget;
+    use crate::nodes::situation::{Leadership, Situation};
+    use crate::nodes::target::NodeTarget;
 
     #[test]
     fn scheduled_pause_omits_a_follower_that_is_down() {

@@ -17,11 +17,11 @@ use super::at_call::{
     CallAction, call_timeout, choose, crashed, inject_at_named, inject_at_sampled, named_side,
 };
 use super::restart_nodes::restart_nodes;
-use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
-use crate::form::StepForm;
-use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
+use crate::fault::form::StepForm;
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "power-off",

@@ -10,9 +10,9 @@ use cluster::{Cluster, NodeName};
 use history::fault::FaultTargets;
 use serde_json::Value;
 
-use crate::args::Resolved;
+use crate::fault::args::Resolved;
+use crate::fault::outcome::{Outcome, TargetResults};
 use crate::fault::{Context, Fault};
-use crate::outcome::{Outcome, TargetResults};
 
 /// The procedure for one node. Each node gets a clone.
 #[async_trait]

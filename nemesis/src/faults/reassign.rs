@@ -15,12 +15,12 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
-use crate::outcome::{Outcome, TargetResults, millis};
-use crate::situation::Situation;
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
-use crate::target::{TargetError, choose_partition};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
+use crate::fault::outcome::{Outcome, TargetResults, millis};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::nodes::situation::Situation;
+use crate::nodes::target::{TargetError, choose_partition};
 
 /// Time allowed for the controller to accept a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -181,7 +181,7 @@ mod tests {
     use rand::SeedableRng;
 
     use super::*;
-    use crate::situation::Leadership;
+    use crate::nodes::situation::Leadership;
 
     fn situation(brokers: u32, replicas: &[u32]) -> Situation {
         let nodes = || (1..=brokers).map(NodeName::new);

@@ -11,11 +11,11 @@ use history::fault::FaultTargets;
 use rand::seq::IndexedRandom as _;
 use serde_json::json;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
-use crate::form::StepForm;
-use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
+use crate::fault::form::StepForm;
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 

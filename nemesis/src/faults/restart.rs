@@ -19,11 +19,11 @@ use tokio::task::JoinHandle;
 
 use super::restart_nodes::start_if_down;
 use super::stop::shut_down;
-use crate::args::{BuildResult, FaultArgs, Resolved, shared};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, shared};
+use crate::fault::form::StepForm;
+use crate::fault::outcome::{Outcome, TargetResults, millis};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 use crate::fault::{Context, Fault};
-use crate::form::StepForm;
-use crate::outcome::{Outcome, TargetResults, millis};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 /// Time after which a shutdown is considered hung and the process is killed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cluster::{BackendError, Cluster, NodeName};
 use serde_json::{Value, json};
 
-use crate::outcome::{Outcome, TargetResults};
+use crate::fault::outcome::{Outcome, TargetResults};
 
 /// Restarts `nodes` sequentially.
 pub(super) async fn restart_nodes(cluster: &Cluster, nodes: &BTreeSet<NodeName>) -> Outcome {

@@ -9,12 +9,12 @@ use history::Effect;
 use history::fault::FaultTargets;
 use serde_json::json;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::Fault;
-use crate::form::StepForm;
-use crate::outcome::{Outcome, TargetResults};
-use crate::selector::Selector;
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, shared};
+use crate::fault::form::StepForm;
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::nodes::selector::Selector;
 
 /// Factor by which the measured rate may exceed the limit, to allow for measurement error.
 const TOLERANCE: f64 = 2.0;

@@ -13,11 +13,11 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::Fault;
-use crate::form::StepForm;
-use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, shared};
+use crate::fault::form::StepForm;
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 /// Fetch interval. Kept short so that writes appear replicated soon after the leader appends them.
 const FETCH_INTERVAL: Duration = Duration::from_millis(50);

@@ -12,11 +12,11 @@ use history::fault::FaultTargets;
 use history::{Effect, Key};
 use serde_json::json;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
 use crate::fault::Fault;
-use crate::form::{Matches, StepForm};
-use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
+use crate::fault::form::{Matches, StepForm};
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 const MAX_CLIENTS: u16 = 500;
 /// Timeout for one client to connect and stall.

@@ -12,11 +12,11 @@ use history::fault::{Evidence, FaultTargets};
 use serde_json::{Value, json};
 
 use super::restart_nodes::restart_nodes;
-use crate::args::{BuildResult, FaultArgs, Resolved, shared};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, shared};
+use crate::fault::form::StepForm;
+use crate::fault::outcome::{Outcome, TargetResults, millis};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 use crate::fault::{Context, Fault};
-use crate::form::StepForm;
-use crate::outcome::{Outcome, TargetResults, millis};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 /// Default time that injection waits for the shutdown. A slower one continues in the background.
 const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(5);

@@ -13,10 +13,10 @@ use history::{Effect, Key};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
-use crate::outcome::{Outcome, TargetResults, millis};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
+use crate::fault::outcome::{Outcome, TargetResults, millis};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 const PARTITIONS: i32 = 3;
 const MAX_REPLICAS: usize = 3;

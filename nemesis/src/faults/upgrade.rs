@@ -9,11 +9,11 @@ use history::Effect;
 use history::fault::FaultTargets;
 
 use super::restart::RestartArgs;
-use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::Fault;
-use crate::form::StepForm;
-use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::fault::args::{BuildResult, FaultArgs, Resolved, shared};
+use crate::fault::form::StepForm;
+use crate::fault::outcome::{Outcome, TargetResults};
+use crate::fault::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 /// Time for every broker to respond and to report the new `metadata.version`.
 const FINALIZE_TIMEOUT: Duration = Duration::from_secs(30);

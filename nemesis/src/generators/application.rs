@@ -25,12 +25,14 @@ use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
-use crate::catalog::FaultKind;
-use crate::fault_step::FaultStep;
+use crate::faults::FaultKind;
+use crate::nodes::selector::Selector;
 use crate::program::condition::Condition;
+use crate::program::constructors::{
+    self, InterceptArgs, InterceptClientsArgs, NodeFault, PartitionArgs,
+};
+use crate::program::fault_step::FaultStep;
 use crate::program::step::{Action, ApplicationStep, Program, Step};
-use crate::selector::Selector;
-use crate::steps::{self, InterceptArgs, InterceptClientsArgs, NodeFault, PartitionArgs};
 
 /// The faults that these episodes inject.
 pub const APPLICATION_FAULTS: [FaultKind; 6] = [
@@ -134,7 +136,7 @@ fn crash_with_writes_in_flight(it: &mut Builder<'_>) {
     if !config.stores.is_empty() {
         let stores = config.stores.iter().copied().map(Selector::Node).collect();
         let args = PartitionArgs { is_one_way: false, listener: None };
-        faults.push(it.inject(steps::partition(it.victims(), stores, args)));
+        faults.push(it.inject(constructors::partition(it.victims(), stores, args)));
     }
     it.sleep(COMMIT_INTERVAL);
     it.crash(&faults);
@@ -149,11 +151,11 @@ fn fail_output_leader(it: &mut Builder<'_>) {
     it.attempt(Action::Let(vec!["L".to_owned()], vec![Selector::Leader(partition)]));
     let delay = rule(ClientAction::Delay(REACTION), Side::Requests, ClientApi::PRODUCE);
     let instances = vec![Selector::Node(NodeName::ALL_INSTANCES)];
-    it.inject(steps::intercept_some_clients(instances, leader(), delay));
+    it.inject(constructors::intercept_some_clients(instances, leader(), delay));
     it.await_interception(WRITE_TIMEOUT);
     let (action, side, message) = (ClientAction::Drop, Side::Answers, Message::FETCH);
     let replication = InterceptArgs { action, side, message, skip: 0, limit: None };
-    it.inject(steps::intercept(leader(), vec![Selector::All], replication));
+    it.inject(constructors::intercept(leader(), vec![Selector::All], replication));
     it.sleep(REACTION * 3 / 2);
     it.attempt(Action::Probe);
     it.inject(if config.has_fast_nodes { NodeFault::Kill } else { NodeFault::Pause }.on(leader()));
@@ -187,7 +189,7 @@ fn reject_writes(it: &mut Builder<'_>) {
 fn lose_responses(it: &mut Builder<'_>) {
     let mut args = rule(ClientAction::Drop, Side::Answers, ClientApi::PRODUCE);
     args.limit = NonZeroU64::new(LOST_RESPONSES);
-    it.inject(steps::intercept_some_clients(it.victims(), vec![Selector::All], args));
+    it.inject(constructors::intercept_some_clients(it.victims(), vec![Selector::All], args));
     it.await_interception(WRITE_TIMEOUT);
     it.sleep(REACTION);
     it.heal_all();
@@ -270,7 +272,7 @@ impl Builder<'_> {
 
     fn intercept(&mut self, action: ClientAction, side: Side, api: ClientApi) -> u64 {
         let args = rule(action, side, api);
-        self.inject(steps::intercept_some_clients(self.victims(), vec![Selector::All], args))
+        self.inject(constructors::intercept_some_clients(self.victims(), vec![Selector::All], args))
     }
 
     fn take_down(&mut self, fault: NodeFault) {

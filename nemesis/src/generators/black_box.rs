@@ -32,11 +32,11 @@ use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::services::cut_off;
-use crate::catalog::FaultKind;
+use crate::faults::FaultKind;
+use crate::nodes::selector::Selector;
 use crate::program::condition::Condition;
+use crate::program::constructors::{self, InterceptArgs, NodeFault, PartitionArgs};
 use crate::program::step::{Action, Program, Step};
-use crate::selector::Selector;
-use crate::steps::{self, InterceptArgs, NodeFault, PartitionArgs};
 
 /// Time in which the producers find their brokers, and every partition receives records.
 const WRITES: Duration = Duration::from_millis(1_500);
@@ -138,7 +138,7 @@ fn fail_while_cut_off(it: &mut Builder<'_>, fault: NodeFault) {
     let listener = (it.config.has_broker_listener && !it.is_proxied()).then_some(Plane::Brokers);
     let args = PartitionArgs { is_one_way: false, listener };
     for target in it.each_target() {
-        let cut = steps::partition(target.clone(), it.brokers(), args);
+        let cut = constructors::partition(target.clone(), it.brokers(), args);
         let cut = it.inject(Action::FaultStep(cut));
         if !it.is_proxied() {
             let limit = REACTION.max(it.config.failover_time.unwrap_or_default())
@@ -193,7 +193,7 @@ fn pause_in_turn(it: &mut Builder<'_>) {
 fn isolate(it: &mut Builder<'_>) {
     let args = PartitionArgs { is_one_way: false, listener: None };
     let others = if it.is_proxied() { it.brokers() } else { vec![Selector::All] };
-    it.inject(Action::FaultStep(steps::partition(it.target(), others, args)));
+    it.inject(Action::FaultStep(constructors::partition(it.target(), others, args)));
     for (service, _) in &it.config.services {
         it.inject(cut_off(it.target.clone(), *service));
     }
@@ -349,7 +349,7 @@ impl Builder<'_> {
         let service = vec![Selector::Node(service)];
         let (from, to) =
             if args.side == Side::Requests { (brokers, service) } else { (service, brokers) };
-        self.inject(Action::FaultStep(steps::intercept(from, to, args)))
+        self.inject(Action::FaultStep(constructors::intercept(from, to, args)))
     }
 
     fn bind_leader(&mut self) {

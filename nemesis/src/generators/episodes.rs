@@ -29,16 +29,16 @@ use self::faults::{
     requests, responses, throttle,
 };
 use super::timed::PAUSE_AFTER_HEAL;
-use crate::catalog::FaultKind;
-use crate::partition::PartitionKind::{
+use crate::faults::FaultKind;
+use crate::nodes::partition::PartitionKind::{
     self, BrokerOnly, ControllerOnly, IsolateOne, LeaderFromControllers, LeaderFromFollowers,
     OneWay,
 };
+use crate::nodes::selector::Selector::{self, Controllers};
 use crate::program::condition::Condition::{
     self, Commits, Intercepted, IsrHas, IsrLacks, LeaderIsNot,
 };
 use crate::program::step::{Action, Program, Start, Step};
-use crate::selector::Selector::{self, Controllers};
 
 /// The properties of a run that determine which episodes can be generated.
 #[derive(Clone, Debug)]

@@ -16,13 +16,13 @@ use rand::seq::IndexedRandom as _;
 use rand::{Rng, RngExt as _};
 
 use super::rhythm::{Rhythm, Rotation, in_time_order, rotation_track, timed_fault};
-use crate::catalog::FaultKind;
-use crate::fault_step::HealTarget;
-use crate::outcome::millis;
+use crate::fault::outcome::millis;
+use crate::fault::spec::Victims;
+use crate::faults::FaultKind;
+use crate::nodes::selector::{Selector, unknown_auxiliary};
+use crate::nodes::target::NodeTarget;
+use crate::program::fault_step::HealTarget;
 use crate::program::step::{Action, Injection, Program, Step};
-use crate::selector::{Selector, unknown_auxiliary};
-use crate::spec::Victims;
-use crate::target::NodeTarget;
 
 /// Delay of the instances' rotation, in percent of the interval. An instance then often fails while
 /// it is handling a broker's fault.
@@ -173,7 +173,7 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
-    use crate::script::parse_script;
+    use crate::program::script::parse_script;
 
     fn plan(faults: &str, targets: &str) -> Rotation {
         Rotation {

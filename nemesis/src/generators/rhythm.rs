@@ -6,11 +6,11 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 
-use crate::catalog::FaultKind;
-use crate::partition::PartitionKind;
+use crate::fault::spec::Victims;
+use crate::faults::FaultKind;
+use crate::nodes::partition::PartitionKind;
+use crate::nodes::target::NodeTarget;
 use crate::program::step::{Action, Injection, Program, Step};
-use crate::spec::Victims;
-use crate::target::NodeTarget;
 
 /// The choices and the timing of randomly generated faults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -244,7 +244,7 @@ mod tests {
             let mut open = BTreeMap::new();
             let mut last = 0;
             for step in &steps {
-                let at_ms = crate::outcome::millis(step.time().unwrap());
+                let at_ms = crate::fault::outcome::millis(step.time().unwrap());
                 prop_assert!(at_ms >= last);
                 prop_assert!(at_ms <= limit_ms);
                 last = at_ms;

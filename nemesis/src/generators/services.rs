@@ -6,12 +6,12 @@ use rand::seq::IndexedRandom as _;
 
 use super::instances::{delayed_rotation, merged};
 use super::rhythm::Rotation;
-use crate::catalog::FaultKind;
-use crate::partition::PartitionKind;
+use crate::faults::FaultKind;
+use crate::nodes::partition::PartitionKind;
+use crate::nodes::selector::Selector;
+use crate::nodes::target::NodeTarget;
+use crate::program::constructors::{self, PartitionArgs};
 use crate::program::step::{Action, Program};
-use crate::selector::Selector;
-use crate::steps::{self, PartitionArgs};
-use crate::target::NodeTarget;
 
 /// The faults that generated programs inject into a service.
 pub const SERVICE_FAULTS: [FaultKind; 3] =
@@ -20,7 +20,7 @@ pub const SERVICE_FAULTS: [FaultKind; 3] =
 /// Returns the step that separates `broker` from `service`.
 pub(super) fn cut_off(broker: Selector, service: NodeName) -> Action {
     let args = PartitionArgs { is_one_way: false, listener: None };
-    Action::FaultStep(steps::partition(vec![broker], vec![Selector::Node(service)], args))
+    Action::FaultStep(constructors::partition(vec![broker], vec![Selector::Node(service)], args))
 }
 
 /// Adds a rotation of the plan's [`SERVICE_FAULTS`] on `services` to `track`. Each of its network

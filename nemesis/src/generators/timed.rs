@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::fault::spec::Victims;
+use crate::nodes::target::NodeTarget;
 use crate::program::step::{Action, Program, Start, Step, Trigger};
-use crate::spec::Victims;
-use crate::target::NodeTarget;
 
 /// Time after a heal for its nodes to return and be sampled.
 pub(super) const PAUSE_AFTER_HEAL: Duration = Duration::from_millis(1_500);
@@ -76,7 +76,7 @@ mod tests {
     use history::NodeEvent;
 
     use super::*;
-    use crate::script::parse_script;
+    use crate::program::script::parse_script;
 
     #[test]
     fn every_second_fault_pauses_writes_from_its_start_unless_it_overlaps_a_pause() {

@@ -24,7 +24,7 @@ pub fn upgrade_track(
     let interval = length / u32::try_from(steps.len() + 1).unwrap_or(u32::MAX);
     let timed = steps.into_iter().zip(0..).map(|(step, index)| {
         let time = start.saturating_add(interval / 2 + interval * index);
-        let time = Duration::from_millis(crate::outcome::millis(time));
+        let time = Duration::from_millis(crate::fault::outcome::millis(time));
         Step { start: Start::At(time, None), ..Action::Ensure(step).into() }
     });
     Program { steps: timed.collect() }

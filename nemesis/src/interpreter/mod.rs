@@ -1,8 +1,8 @@
 //! Runs a program against a cluster.
 //!
 //! The stages of a program run one after the other, and the tracks of a stage concurrently on one
-//! task. Each track is a queue: it waits for the start of its first step, executes that step,
-//! records it and continues. These steps leave that order:
+//! task. Each track is a queue: it waits for the start of its first step, executes that step
+//! (`actions.rs`), records it and continues. These steps leave that order:
 //!
 //! - The blocks that `aim` steps start are reordered (`steering.rs`).
 //! - A step whose trigger fires overtakes the timed steps before it.
@@ -19,6 +19,7 @@
 //!   existing cluster. A cancelled injection could leave a fault that the runner cannot heal. The end
 //!   also cancels an episode's `try await`.
 
+mod actions;
 mod queue;
 pub(crate) mod scope;
 mod steering;
@@ -29,13 +30,11 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::pending;
 use std::pin::pin;
-use std::slice;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::NodeName;
-use cluster::deadline::{Deadline, hard_limit};
-use cluster::probe::await_brokers;
+use cluster::deadline::Deadline;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use history::NodeEvent;
@@ -45,26 +44,19 @@ use serde_json::{Value as Json, json};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::{Notify, watch};
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
 use self::queue::{Queued, overdue_faults, retry};
 use self::scope::Scope;
 use self::steering::Steering;
 use self::upgrade::{RemainingUpgrade, ensure};
-use crate::episode::Episode;
-use crate::fault_step::{FaultStep, HealStep, HealTarget};
-use crate::outcome::{Outcome, Status};
 use crate::program::step::{
-    Action, ApplicationStep, DEFAULT_TIMEOUT, LOGGER, Program, Start, Step, Track, UpgradeStep,
+    Action, ApplicationStep, LOGGER, Program, Start, Step, Track, UpgradeStep,
 };
 use crate::program::step_error::StepError;
 use crate::runner::NemesisRunner;
-use crate::selector::Selector;
-
-const HEALED_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Timeout of a `boot` step, per node.
-const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
+use crate::runner::episode::Episode;
 
 /// An event and the node that logged it.
 pub type Logged = (NodeName, NodeEvent);
@@ -133,9 +125,8 @@ pub enum Mode {
 struct Signals {
     has_ended: bool,
     is_interrupted: bool,
-    has_completed_cycle: bool,
-    /// The kinds of block that have yet to run to their end.
-    remaining_blocks: usize,
+    /// The kinds of block that the cycle still lacks, if the program has blocks.
+    remaining_blocks: Option<usize>,
     /// The IDs of the faults whose steps have started.
     started: BTreeSet<u64>,
 }
@@ -241,8 +232,8 @@ impl<'a> Interpreter<'a> {
         let ended = self.runner.episode.replace(Some(Episode::default()));
         if let Some(line) = ended.and_then(|it| it.describe(reactions)) {
             match self.signals.borrow().remaining_blocks {
-                0 => info!(target: "nemesis", "{line}"),
-                count => info!(target: "nemesis", "{line} ({count} to go)"),
+                None | Some(0) => info!(target: "nemesis", "{line}"),
+                Some(count) => info!(target: "nemesis", "{line} ({count} to go)"),
             }
         }
     }
@@ -349,14 +340,13 @@ impl<'a> Interpreter<'a> {
 
     async fn complete_block(&self, steering: &mut Steering) {
         steering.complete_block();
-        if !steering.completed().is_empty() {
-            let remaining = steering.completed().values().filter(|it| !**it).count();
+        let remaining = steering.remaining();
+        if remaining.is_some() && remaining != self.signals.borrow().remaining_blocks {
             self.signals.send_modify(|it| it.remaining_blocks = remaining);
-        }
-        if steering.has_completed_cycle() && !self.signals.borrow().has_completed_cycle {
-            self.signals.send_modify(|it| it.has_completed_cycle = true);
-            // A track that waits for the cycle may end the program before another block starts.
-            yield_now().await;
+            if remaining == Some(0) {
+                // A track that waits for the cycle may end the program before another block starts.
+                yield_now().await;
+            }
         }
     }
 
@@ -471,153 +461,5 @@ impl<'a> Interpreter<'a> {
             }
             result = self.execute(step, logged) => Some(result),
         }
-    }
-
-    async fn execute(&self, step: &Step, logged: Option<Logged>) -> Result<StepOutput, StepError> {
-        let (runner, scope) = (self.runner, &self.scope);
-        match &step.action {
-            Action::End => self.end(),
-            Action::Aim(aims, _) => {
-                let names: Vec<_> = aims.iter().map(|aim| aim.name()).collect();
-                if self.mode == Mode::Episodes {
-                    self.next_episode();
-                }
-                self.announce(format_args!("aiming at: {}", names.join(", ")));
-            }
-            Action::ExpectRecovery(_) => {
-                let started = Instant::now();
-                let output = self.workload.execute(step, scope).await?;
-                if let Some(episode) = &mut *runner.episode.borrow_mut() {
-                    let is_recovered = matches!(output, StepOutput::Satisfied(_));
-                    episode.set_recovery(is_recovered, started.elapsed());
-                }
-                return Ok(output);
-            }
-            Action::Wait(time) => sleep(*time).await,
-            Action::AwaitProgress(due) => self.origin.set(self.workload.await_progress(*due).await),
-            Action::AwaitHealed => tokio::select! {
-                () = self.await_healed() => {}
-                () = self.until(|it| it.has_ended) => {}
-                reason = self.aborted() => return Err(StepError(reason)),
-            },
-            Action::AwaitCycle(limit) => {
-                let waited = timeout(*limit, self.until(|it| it.has_completed_cycle)).await;
-                waited
-                    .map_err(|_| StepError(format!("some blocks did not run within {limit:?}")))?;
-            }
-            Action::Let(names, who) => {
-                return scope.bind(names, scope.to_bind(who).await?).map(StepOutput::Satisfied);
-            }
-            Action::LetCoordinator(name, kind, id) => {
-                return scope.bind_coordinator(name, *kind, id).await.map(StepOutput::Satisfied);
-            }
-            Action::Sync(who) => {
-                for node in scope.nodes(who).await? {
-                    runner.cluster().sync(node).map_err(StepError::because)?;
-                }
-            }
-            Action::Boot(who) => {
-                let mut found = BTreeMap::new();
-                for node in scope.nodes(who).await? {
-                    found.insert(node, self.boot(node).await?);
-                }
-                return Ok(StepOutput::Satisfied(json!(found)));
-            }
-            Action::FaultStep(fault_step) => installed(&self.inject(step, fault_step).await?)?,
-            Action::Inject(injection) => {
-                installed(&runner.inject(self.id_of(step), injection, logged).await)?;
-            }
-            Action::HealStep(heal_step) => healed(&self.heal(heal_step).await?)?,
-            Action::Heal(id) => healed(runner.heal(*id).await.as_slice())?,
-            Action::HealAll => match &*runner.heal_all().await.problems {
-                [] => {}
-                problems => return Err(StepError(problems.join("; "))),
-            },
-            _ => return self.workload.execute(step, scope).await,
-        }
-        Ok(StepOutput::DONE)
-    }
-
-    async fn await_healed(&self) {
-        while self.runner.has_active_faults() {
-            sleep(HEALED_POLL_INTERVAL).await;
-        }
-    }
-
-    fn id_of(&self, step: &Step) -> u64 {
-        step.id.unwrap_or_else(|| {
-            self.last_id.set(self.last_id.get().saturating_add(1));
-            self.last_id.get()
-        })
-    }
-
-    async fn inject(&self, step: &Step, fault_step: &FaultStep) -> Result<Outcome, StepError> {
-        let needs_metadata =
-            fault_step.key().is_some() || fault_step.who().flatten().any(Selector::depends_on_view);
-        let situation = match step.time() {
-            // Other faults may be active at a fixed time, so find out which nodes are running.
-            Some(_) => self.runner.situation().await,
-            None => self.scope.situation(needs_metadata).await,
-        };
-        let (id, seed) = (self.id_of(step), step.id.unwrap_or(self.seed));
-        let fault = fault_step.fault(id, seed, &situation, &self.scope.names());
-        if let (Err(reason), None) = (&fault, step.time()) {
-            return Err(StepError::because(reason));
-        }
-        let limit = (!step.may_fail).then_some(DEFAULT_TIMEOUT);
-        Ok(self.runner.execute_step(id, &fault_step.to_string(), fault_step, fault, limit).await)
-    }
-
-    async fn heal(&self, step: &HealStep) -> Result<Vec<Outcome>, StepError> {
-        let needs_metadata = matches!(&step.what, HealTarget::Nodes(who) if who.iter().any(Selector::depends_on_view));
-        let situation = self.scope.situation(needs_metadata).await;
-        self.runner.heal_step(step, (&situation, &self.scope.names())).await.map_err(StepError)
-    }
-
-    async fn boot(&self, node: NodeName) -> Result<Json, StepError> {
-        let cluster = self.runner.cluster();
-        let spec = cluster.spec(node).map_err(StepError::because)?;
-        self.runner.start_if_down(node).await.map_err(StepError::because)?;
-        tokio::select! {
-            ready = await_brokers(slice::from_ref(spec), BOOT_TIMEOUT) => {
-                ready.map(|()| json!("answers")).map_err(StepError)
-            }
-            ended = cluster.backend().wait_exit(node, hard_limit(BOOT_TIMEOUT)) => {
-                ended.map(|code| json!({ "ended": code })).map_err(StepError::because)
-            }
-        }
-    }
-}
-
-/// Checks that a fault was verified on all of its targets.
-fn installed(outcome: &Outcome) -> Result<(), StepError> {
-    let is_installed = outcome.status == Status::Installed && outcome.problems.is_empty();
-    if is_installed { Ok(()) } else { Err(StepError(outcome.failure())) }
-}
-
-/// Checks that at least one fault was healed and that no heal failed.
-fn healed(outcomes: &[Outcome]) -> Result<(), StepError> {
-    if outcomes.is_empty() {
-        return Err(StepError::because("no active fault matches this step"));
-    }
-    let failed = outcomes.iter().find(|outcome| outcome.status == Status::Failed);
-    failed.map_or(Ok(()), |failed| Err(StepError(failed.failure())))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn failed_step_gives_the_reason_of_each_target() {
-        let mut outcome = Outcome::skipped("no node is running");
-        let reason = |outcome: &Outcome| installed(outcome).unwrap_err().0;
-        assert_eq!(reason(&outcome), "the fault was skipped: all: no node is running");
-        outcome.status = Status::Installed;
-        outcome.problems = ["n1", "n2"].map(|node| (node.into(), "it is down".into())).into();
-        assert_eq!(
-            reason(&outcome),
-            "the fault was injected on only some targets: n1: it is down; n2: it is down"
-        );
     }
 }

@@ -9,12 +9,12 @@ use cluster::deadline::Deadline;
 use cluster::probe::{CoordinatorKind, View, coordinator};
 use serde_json::{Value, json};
 
+use crate::nodes::selector::{Names, Selector};
+use crate::nodes::situation::Situation;
+use crate::nodes::target::auxiliary_nodes;
 use crate::program::step::DEFAULT_TIMEOUT;
 use crate::program::step_error::StepError;
 use crate::runner::NemesisRunner;
-use crate::selector::{Names, Selector};
-use crate::situation::Situation;
-use crate::target::auxiliary_nodes;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 

@@ -18,7 +18,7 @@ use std::ops::Range;
 
 use history::risky_state::RiskyState;
 
-use crate::catalog::FaultKind;
+use crate::faults::FaultKind;
 use crate::program::step::{Action, Step};
 
 /// The number of blocks among which the next is chosen, which keeps a long run's cost linear.
@@ -79,8 +79,9 @@ impl Steering {
         &self.completed
     }
 
-    pub(super) fn has_completed_cycle(&self) -> bool {
-        !self.completed.is_empty() && self.completed.values().all(|it| *it)
+    /// Returns the number of kinds that the cycle still lacks, or `None` if the track has no block.
+    pub(super) fn remaining(&self) -> Option<usize> {
+        (!self.completed.is_empty()).then(|| self.completed.values().filter(|it| !**it).count())
     }
 
     /// Returns the positions in `steps` of the block to run next, and counts it as started.
@@ -155,10 +156,10 @@ mod tests {
         let mut steering = Steering::of(steps.iter());
         for expected in [2..3, 0..1, 1..2] {
             assert_eq!(steering.choose(steps.iter(), &BTreeSet::new()), expected);
-            assert!(!steering.has_completed_cycle() && !steering.completed()["b"]);
+            assert!(steering.remaining() > Some(0) && !steering.completed()["b"]);
             steering.complete_block();
         }
-        assert!(steering.has_completed_cycle());
+        assert_eq!(steering.remaining(), Some(0));
     }
 
     #[test]

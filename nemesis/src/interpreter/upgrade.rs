@@ -7,7 +7,7 @@ use history::fault::FaultEvent;
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::outcome::Status;
+use crate::fault::outcome::Status;
 use crate::program::step::UpgradeStep;
 use crate::runner::NemesisRunner;
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use cluster::network::Plane;
 use history::Effect;
 
+use super::constructors::{self, PartitionArgs};
+use super::fault_step::{FaultStep, HealTarget};
 use super::step::{Action, Program, Start};
-use crate::fault_step::{FaultStep, HealTarget};
-use crate::selector::Selector;
-use crate::steps::{self, PartitionArgs};
+use crate::nodes::selector::Selector;
 
 impl Program {
     /// Gives the cluster more time in every wait that ends as soon as it has reacted.
@@ -119,7 +119,7 @@ fn on_brokers(fault: &FaultStep) -> Option<FaultStep> {
         Selector::Controller | Selector::Controllers | Selector::All | Selector::Clients => false,
     };
     let args = PartitionArgs { listener: Some(Plane::Brokers), ..*args };
-    from.iter().chain(&to).all(is_broker).then(|| steps::partition(from, to, args))
+    from.iter().chain(&to).all(is_broker).then(|| constructors::partition(from, to, args))
 }
 
 #[cfg(test)]

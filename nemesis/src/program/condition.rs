@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use history::Key;
 
-use crate::selector::{Selector, key_of, nodes};
+use crate::nodes::selector::{Selector, key_of, nodes};
 
 /// A condition on cluster state.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,12 +7,12 @@ use cluster::probe::CoordinatorKind;
 use history::NodeEvent;
 
 use super::condition::{Condition, OffsetKind};
+use super::fault_step::compact;
 use super::step::{
     Acks, Action, ApplicationStep, DEFAULT_TIMEOUT, Injection, LOGGER, Program, RecordKey, Start,
     Step, TransactionStep, UpgradeStep,
 };
-use crate::fault_step::compact;
-use crate::selector::Selector;
+use crate::nodes::selector::Selector;
 
 fn list<T: Display>(items: &[T]) -> String {
     items.iter().map(T::to_string).collect::<Vec<_>>().join(",")

@@ -25,9 +25,11 @@
 
 mod adapt;
 pub(crate) mod condition;
+pub mod constructors;
 mod display;
+pub(crate) mod fault_step;
 pub(crate) mod parse;
-pub(crate) mod reference;
+pub(crate) mod script;
 pub(crate) mod step;
 pub(crate) mod step_error;
 #[cfg(test)]

@@ -10,15 +10,15 @@ use history::risky_state::RiskyState;
 use serde::Deserialize as _;
 
 use super::condition::{condition, duration_of, expectable_condition, offset_of};
+use super::fault_step::{FaultStep, HealStep, spaced};
 use super::step::{
     Acks, Action, ApplicationStep, DEFAULT_TIMEOUT, Injection, LOGGER, Program, RecordKey, Start,
     Step, TransactionStep, Trigger, UpgradeStep,
 };
-use crate::catalog::FaultKind;
-use crate::fault_step::{FaultStep, HealStep, spaced};
-use crate::selector::{Selector, fault_nodes, key_of, names, nodes};
-use crate::spec::Victims;
-use crate::target::NodeTarget;
+use crate::fault::spec::Victims;
+use crate::faults::FaultKind;
+use crate::nodes::selector::{Selector, fault_nodes, key_of, names, nodes};
+use crate::nodes::target::NodeTarget;
 
 impl FromStr for Program {
     type Err = String;
@@ -391,7 +391,7 @@ const VERBS: [&str; 36] = [
     "expect",
 ];
 
-pub(super) fn verbs() -> Vec<&'static str> {
+pub(crate) fn verbs() -> Vec<&'static str> {
     VERBS.into_iter().chain(FaultStep::verbs()).chain(HealStep::verbs()).collect()
 }
 
@@ -457,7 +457,7 @@ mod tests {
 
     use super::super::condition::{Condition, OffsetKind};
     use super::*;
-    use crate::selector::Selector;
+    use crate::nodes::selector::Selector;
 
     fn action(text: &str) -> Action {
         text.parse::<Step>().unwrap().action

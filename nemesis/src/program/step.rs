@@ -1,4 +1,4 @@
-//! The types of a program. `reference.rs` documents each step.
+//! The types of a program. `reference/steps.rs` documents each step.
 
 use std::time::Duration;
 
@@ -9,15 +9,15 @@ use history::risky_state::RiskyState;
 use history::{Key, NodeEvent};
 
 use super::condition::Condition;
-use crate::catalog::FaultKind;
-use crate::fault_step::{FaultStep, HealStep};
+use super::constructors::{NodeFault, finalize_upgrade};
+use super::fault_step::{FaultStep, HealStep};
+use crate::fault::spec::Needs;
+use crate::faults::FaultKind;
 use crate::faults::reconfigure::ReconfigureArgs;
 use crate::faults::restart::RestartArgs;
-use crate::partition::PartitionKind;
-use crate::selector::Selector;
-use crate::spec::Needs;
-use crate::steps::{NodeFault, finalize_upgrade};
-use crate::target::NodeTarget;
+use crate::nodes::partition::PartitionKind;
+use crate::nodes::selector::Selector;
+use crate::nodes::target::NodeTarget;
 
 /// Timeout of a step without a `within` clause.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -14,12 +14,12 @@ use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
 use super::condition::{Condition, OffsetKind};
+use super::constructors::{self, ImpairArgs, InterceptArgs, NodeFault, PartitionArgs};
 use super::step::{
     Acks, Action, DEFAULT_TIMEOUT, Injection, Program, RecordKey, Start, Step, TransactionStep,
     Trigger, UpgradeStep,
 };
-use crate::steps::{self, ImpairArgs, InterceptArgs, NodeFault, PartitionArgs};
-use crate::target::NodeTarget;
+use crate::nodes::target::NodeTarget;
 use crate::{FaultKind, FaultStep, PartitionKind, Selector, Victims};
 
 fn key() -> impl Strategy<Value = Key> {
@@ -110,15 +110,17 @@ fn fault_steps(from: &[Selector], to: &[Selector]) -> Vec<FaultStep> {
     let (action, side, message) = (ClientAction::Drop, Side::Answers, Message::FETCH);
     vec![
         NodeFault::Kill.on(from()),
-        format!("fill-disk {} but 64KiB", crate::selector::list(&from())).try_into().unwrap(),
-        steps::throttle(from(), 30),
-        steps::partition(
+        format!("fill-disk {} but 64KiB", crate::nodes::selector::list(&from()))
+            .try_into()
+            .unwrap(),
+        constructors::throttle(from(), 30),
+        constructors::partition(
             from(),
             to(),
             PartitionArgs { is_one_way: false, listener: Some(Plane::Brokers) },
         ),
-        steps::impair(from(), to(), ImpairArgs { is_one_way: false, impairment }),
-        steps::intercept(
+        constructors::impair(from(), to(), ImpairArgs { is_one_way: false, impairment }),
+        constructors::intercept(
             from(),
             to(),
             InterceptArgs { action, side, message, skip: 2, limit: None },

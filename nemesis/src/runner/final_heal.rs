@@ -5,8 +5,8 @@ use history::fault::FaultEvent;
 use tracing::warn;
 
 use super::NemesisRunner;
-use crate::outcome::Outcome;
-use crate::spec::HealFallback;
+use crate::fault::outcome::Outcome;
+use crate::fault::spec::HealFallback;
 
 /// The result of the final heal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -9,8 +9,8 @@ use bench::{
 use rig::process::console::{Console, print};
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
-use rig::run::store::can_store_in;
 use rig::run::{Prepared, prepare};
+use rig::store::can_store_in;
 use serde::Serialize;
 use tracing::{info, warn};
 

@@ -6,11 +6,11 @@ use campaign::Conclusion;
 use campaign::bisect::{Options, Subject, bisect as search};
 use campaign::follow_up::{Inquiry, Request};
 use campaign::migrate::BISECTION;
-use rig::plan::system::SystemChoice;
+use rig::plan::nodes::system::SystemChoice;
 use rig::process::console::Console;
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
-use rig::run::store::{RunDir, can_store_in};
+use rig::store::{RunDir, can_store_in};
 use rig::systems::SystemFlag;
 use tracing::info;
 

@@ -9,17 +9,17 @@ use campaign::replay::{Attempts, Pace, Recorded, Tally, headline, recorded_steps
 use campaign::write_file;
 use history::Key;
 use report::bundle::Bundle;
-use rig::plan::patch::PlanPatch;
-use rig::plan::system::system_text;
+use rig::plan::nodes::system::system_text;
+use rig::plan::options::patch::PlanPatch;
 use rig::plan::{Expectation, Plan, ScenarioPlan};
 use rig::process::console::{print, print_notice};
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use rig::process::quoting::sanitized;
 use rig::process::text_file::written_text;
-use rig::run::input::Input;
-use rig::run::store::{RunDir, can_store_in};
 use rig::scenario::Scenario;
+use rig::store::input::Input;
+use rig::store::{RunDir, can_store_in};
 
 use super::runtime;
 use crate::cli::ReportArgs;

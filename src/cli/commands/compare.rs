@@ -14,14 +14,14 @@ use campaign::night::{entries, stored_report};
 use campaign::{Job, Outcome, Timeout, run_one, write_file};
 use checkers::Validity;
 use rig::plan::fresh_seed;
-use rig::plan::patch::PlanPatch;
-use rig::plan::resolve::resolve;
-use rig::plan::system::parse_system;
+use rig::plan::nodes::system::parse_system;
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::options::resolve::resolve;
 use rig::process::console::{Console, print, print_notice};
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use rig::process::quoting::shell_path;
-use rig::run::store::{self, RunDir, can_store_in, near, write_json};
+use rig::store::{self, RunDir, can_store_in, near, write_json};
 use tracing::info;
 
 use super::preview::preview;

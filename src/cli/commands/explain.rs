@@ -7,7 +7,7 @@ use campaign::findings::{Located, locate};
 use campaign::known::candidates;
 use campaign::night::relative_system_of;
 use checkers::Validity;
-use checkers::diagnosis::overview::{Overview, overview};
+use diagnosis::overview::{Overview, overview};
 use history::History;
 use report::explain::{
     self, Context, Diagnosis, Explanation, Screenful, diagnose, explanation_report,
@@ -17,8 +17,8 @@ use report::plain_text::{sanitized, shell_path};
 use report::terminal::{headline, notice_lines, warnings};
 use rig::process::console::print;
 use rig::process::exit::{Exit, Failure};
-use rig::run::input::Input;
-use rig::run::store::{RunDir, near};
+use rig::store::input::Input;
+use rig::store::{RunDir, near};
 use serde::Serialize;
 
 use super::stored::{notices_of, print_json};

@@ -11,9 +11,9 @@ use rig::process::console::{Console, print, print_notice};
 use rig::process::exit::{Exit, Failure};
 use rig::process::output::OutputArgs;
 use rig::process::quoting::sanitized;
-use rig::run::hooks::HookSource;
-use rig::run::leftovers::Leftovers;
-use rig::run::store::{self, RunDir, near};
+use rig::run::existing::hooks::HookSource;
+use rig::run::existing::leftovers::Leftovers;
+use rig::store::{self, RunDir, near};
 
 use crate::cli::attach::parse_bootstrap;
 use crate::cli::compose;

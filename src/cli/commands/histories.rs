@@ -6,7 +6,8 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use campaign::known::notices;
-use checkers::{CustomChecker, Options, StoredChecker, Validity, judge};
+use checkers::{CustomChecker, Options, StoredChecker, Validity};
+use diagnosis::judge;
 use import::to_jepsen;
 use report::Notices;
 use report::explain::{Diagnosed, diagnose_with_configs};
@@ -14,8 +15,8 @@ use report::inputs::inputs_report;
 use report::terminal::{Shown, verdict_report};
 use rig::process::console::{print, print_notice};
 use rig::process::exit::{Exit, Failure};
-use rig::run::input::HistoryFiles;
-use rig::run::store::RunDir;
+use rig::store::RunDir;
+use rig::store::input::HistoryFiles;
 
 use super::stored::print_json;
 use crate::cli::{CheckArgs, ExportArgs, Format, ImportArgs};

@@ -1,6 +1,6 @@
 //! `highwater image build`.
 
-use rig::plan::system::{KafkaHome, SystemChoice};
+use rig::plan::nodes::system::{KafkaHome, SystemChoice};
 use rig::process::console::{print, print_notice};
 use rig::process::exit::{Exit, Failure};
 

@@ -33,7 +33,7 @@ use std::path::Path;
 use std::process::ExitStatus;
 
 use ::cluster::namespaces::sandbox;
-use rig::plan::system::BackendKind;
+use rig::plan::nodes::system::BackendKind;
 use rig::process::console::print_notice;
 use rig::process::exit::{Exit, Failure};
 
@@ -135,7 +135,7 @@ where
             return sandbox::run_inside().map_err(Failure::from).and_then(ended);
         }
         BackendKind::Docker => {
-            rig::plan::preflight::docker()?;
+            rig::plan::nodes::preflight::docker()?;
             ::cluster::isolate_mounts()?;
         }
     }

@@ -7,13 +7,13 @@ use campaign::prove::{Case, Proof, Settings, catalog, page, prove as run_proof, 
 use campaign::stored_file;
 use cluster::no_such;
 use rig::plan::ClusterPlan;
-use rig::plan::durations::millis;
 use rig::plan::fresh_seed;
-use rig::plan::patch::options::{ClusterOptions, Config};
+use rig::plan::options::patch::options::{ClusterOptions, Config};
+use rig::plan::syntax::durations::millis;
 use rig::process::console::Console;
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
-use rig::run::store::{RunDir, can_store_in, write_json};
+use rig::store::{RunDir, can_store_in, write_json};
 use tracing::info;
 
 use crate::cli::{Format, ProveArgs};
@@ -36,7 +36,7 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
     // `--resume` must not need the files among them.
     let configs = Config::list(&ClusterPlan::from_args(&options)?.configs());
     can_store_in(&args.results)?;
-    rig::plan::preflight::namespaces()?;
+    rig::plan::nodes::preflight::namespaces()?;
     let dir = RunDir::create_beside(&args.results, "proof")?;
     let console = Console::begin(&args.output, Some(dir.path()))
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;

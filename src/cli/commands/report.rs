@@ -7,7 +7,7 @@ use report::page::{Known, page_of_input, svg_chart};
 use rig::process::console::print;
 use rig::process::exit::{Exit, Failure};
 use rig::process::new_file::write_new;
-use rig::run::input::Input;
+use rig::store::input::Input;
 
 use super::explain::overview_of;
 use super::stored::notices_of;

@@ -6,27 +6,26 @@ use std::ops::ControlFlow::Continue;
 use std::path::{Path, PathBuf};
 
 use campaign::{plan_job, repeat};
-use report::page::leave_page;
 use report::terminal::run_report;
 use rig::plan::Plan;
-use rig::plan::system::SystemKind;
+use rig::plan::nodes::system::SystemKind;
 use rig::process::console::{Console, print};
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use rig::process::quoting::sanitized;
 use rig::process::text_file::written_text;
-use rig::run::crash::Marker;
-use rig::run::store::{RunDir, TestFile, can_store_in, newest, read_json};
+use rig::run::check::crash::Marker;
 use rig::run::{Ended, prepare, run_test};
 use rig::scenario::{
     Expectation, Outcome, PlannedScenario, Scenario, compare_run, find, guide, ours, plan_all,
     problems, source_of, system_problems,
 };
+use rig::store::{RunDir, TestFile, can_store_in, newest, read_json};
 use serde::Serialize;
 use tracing::info;
 
 use crate::cli::{Format, ScenarioArgs, ScenarioCommand};
-use crate::known_issues::{known_of, notices_for};
+use crate::known_issues::{notices_for, store_with_page};
 
 pub(super) fn dispatch(command: &ScenarioCommand) -> Result<Exit, Failure> {
     match command {
@@ -140,7 +139,7 @@ fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
     let mut needed: Vec<&Plan> = Vec::new();
     for (plan, _) in plans.iter().zip(&results).filter(|(_, result)| is_supported(result)) {
         if needed.iter().all(|known| software(known) != software(plan)) {
-            rig::run::client_driver::prepare(&plan.client, &plan.cluster)?;
+            rig::run::clients::client_driver::prepare(&plan.client, &plan.cluster)?;
             needed.push(plan);
         }
     }
@@ -265,8 +264,7 @@ impl Batch<'_> {
             run_dir.discard(&self.args.results);
         }
         if let Ended::Judged(verdict) = ended? {
-            run_dir.write_verdict(&verdict)?;
-            leave_page(&run_dir, &verdict, &known_of(&run_dir, &verdict));
+            store_with_page(&run_dir, &verdict)?;
         }
         self.report(index, Some(&run_dir))
     }
@@ -331,7 +329,7 @@ impl Batch<'_> {
 
 #[cfg(test)]
 mod tests {
-    use rig::plan::patch::PlanPatch;
+    use rig::plan::options::patch::PlanPatch;
 
     use super::*;
 

@@ -3,16 +3,16 @@
 use std::path::Path;
 
 use campaign::rounds::Session;
-use report::page::leave_page;
 use rig::process::console::Console;
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
-use rig::run::shared_cluster::{SharedCluster, SharedContext};
-use rig::run::store::{RunDir, TestFile, can_store_in};
-use rig::run::{Ended, client_driver, prepare};
+use rig::run::clients::client_driver;
+use rig::run::rounds::shared_cluster::{SharedCluster, SharedContext};
+use rig::run::{Ended, prepare};
+use rig::store::{RunDir, TestFile, can_store_in};
 
 use crate::cli::TestArgs;
-use crate::known_issues::known_of;
+use crate::known_issues::store_with_page;
 
 /// Returns `None` unless `--plan` names a session, and `args` request a run.
 pub(super) fn run_if_given(args: &TestArgs) -> Option<Result<Exit, Failure>> {
@@ -40,8 +40,7 @@ fn run(session: &Session, file: &Path, args: &TestArgs) -> Result<Exit, Failure>
             None => Exit::Valid,
             Some(Ended::Aborted) => Exit::Unknown,
             Some(Ended::Judged(verdict)) => {
-                run_dir.write_verdict(&verdict)?;
-                leave_page(run_dir, &verdict, &known_of(run_dir, &verdict));
+                store_with_page(run_dir, &verdict)?;
                 verdict.valid.into()
             }
         })

@@ -15,10 +15,10 @@ use report::plain_text::sanitized;
 use report::terminal::{Shown, run_report, verdict_report};
 use rig::process::console::print;
 use rig::process::exit::{Exit, Failure};
-use rig::run::build::software_name;
-use rig::run::campaign_dir::CampaignDir;
-use rig::run::input::Input;
-use rig::run::store::{self, RunDir};
+use rig::store::build::software_name;
+use rig::store::campaign_dir::CampaignDir;
+use rig::store::input::Input;
+use rig::store::{self, RunDir};
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
+use std::process::ExitStatus;
 
 use anyhow::Context as _;
 use campaign::CoverageFiles;
@@ -11,24 +12,23 @@ use checkers::Verdict;
 use cluster::namespaces::sandbox;
 use nemesis::hooks::Journal;
 use report::explain::{Diagnosed, diagnose_run};
-use report::page::leave_page;
 use report::terminal::run_report;
 use rig::migrate::TEST_FILE;
 use rig::plan::Plan;
-use rig::plan::resolve::resolve;
+use rig::plan::options::resolve::resolve;
 use rig::process::console::{Console, print_notice};
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use rig::process::parent::is_one_of_many;
-use rig::run::compatibility::fits_wire_client;
-use rig::run::crash::{Death, Marker};
-use rig::run::extensions::Extensions;
-use rig::run::hooks::{Faults, HookSource, require_healed};
-use rig::run::judge::judge;
-use rig::run::leftovers::Leftovers;
-use rig::run::pod_logs::PodLogs;
-use rig::run::store::{self, RunDir, TestFile, can_store_in};
+use rig::run::check::crash::Marker;
+use rig::run::check::judge::{judge, read_history};
+use rig::run::existing::compatibility::fits_wire_client;
+use rig::run::existing::hooks::{Faults, HookSource, require_healed};
+use rig::run::existing::leftovers::Leftovers;
+use rig::run::existing::pod_logs::PodLogs;
+use rig::run::start::extensions::Extensions;
 use rig::run::{Ended, Prepared, prepare, run_test};
+use rig::store::{self, RunDir, TestFile, can_store_in};
 use serde_json::Value as Json;
 use tracing::{info, warn};
 
@@ -38,7 +38,7 @@ use crate::cli::hooks::{announce_faults, plan_faults, time_pod_faults};
 use crate::cli::pods::map_pods;
 use crate::cli::supervisor::Supervised;
 use crate::cli::{Format, GivenFlag, OutputArgs, TestArgs, given_flags};
-use crate::known_issues::known_of;
+use crate::known_issues::store_with_page;
 
 /// Builds the plan, runs the test and returns the exit code for its verdict.
 pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
@@ -68,35 +68,19 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
     // A campaign expects one run of each command.
     let may_repeat = !is_chosen
         && !is_one_of_many()
-        && !sandbox::is_inside()
         && plan.cluster.system.definition().needs_discovery()
         && fits_wire_client(&plan);
-    // Without it, the verdict of a crashed run still advises that client.
-    let repetition = may_repeat.then(|| Repetition::prepare("--client=wire").ok()).flatten();
     let options = RunOptions { results: &args.results, output: &args.output, extensions };
-    run_plan_or(plan, &options, |crashed| match repetition {
-        Some(repetition) => repeat_with_wire_client(crashed, repetition, &options),
-        None => conclude_crashed(crashed, &options),
-    })
+    run_repeatable(plan, &options, may_repeat)
 }
 
-/// Repeats this command with the rig's own client, after librdkafka has crashed the run in `crashed`.
-/// A violation that the crashed run has proven is reported instead, because it may not recur.
-fn repeat_with_wire_client(
-    crashed: &RunDir,
-    repetition: Repetition,
-    options: &RunOptions<'_>,
-) -> Result<Exit, Failure> {
-    let verdict = judge(&crashed.history(), &[])?;
-    if verdict.valid == Validity::False {
-        return conclude_crashed(crashed, options);
-    }
-    crashed.write_verdict(&verdict)?;
-    print_notice(&format!(
-        "librdkafka has crashed on this broker, in {}; repeating the run with --client wire",
-        crashed.path().display()
-    ));
-    super::exit_of(repetition.run().context("cannot repeat the run")?)
+/// The exit code with which the sandbox asks for another run with the rig's own client.
+const REPEAT: i32 = 75;
+
+/// Returns true if the rig's own client may decide a run that librdkafka could not.
+fn is_undecided_by_crash(run_dir: &RunDir, verdict: &Verdict) -> Result<bool, Failure> {
+    Ok(verdict.valid == Validity::Unknown
+        && !read_history(&run_dir.history())?.client_crashes.is_empty())
 }
 
 /// Plans a run on an existing cluster, without changing the cluster.
@@ -159,30 +143,36 @@ pub(crate) struct RunOptions<'a> {
 
 /// Runs `plan`, stores the run and prints its report.
 pub(crate) fn run_plan(plan: Plan, options: &RunOptions<'_>) -> Result<Exit, Failure> {
-    run_plan_or(plan, options, |crashed| conclude_crashed(crashed, options))
+    run_repeatable(plan, options, false)
 }
 
-/// Like [`run_plan`], but leaves a run whose rig has crashed to `on_crash`.
-fn run_plan_or(
-    plan: Plan,
-    options: &RunOptions<'_>,
-    on_crash: impl FnOnce(&RunDir) -> Result<Exit, Failure>,
-) -> Result<Exit, Failure> {
+/// Like [`run_plan`]. With `may_repeat`, a run in a sandbox that is unknown after a crash of librdkafka
+/// is repeated with the rig's own client.
+fn run_repeatable(plan: Plan, options: &RunOptions<'_>, may_repeat: bool) -> Result<Exit, Failure> {
     can_store_in(options.results)?;
-    rig::run::client_driver::prepare(&plan.client, &plan.cluster)?;
+    rig::run::clients::client_driver::prepare(&plan.client, &plan.cluster)?;
     let guardian = Guardian::start(options.results);
     if options.extensions.attachment.is_some() {
         super::raise_open_file_limit();
-        return super::runtime()?.block_on(run(options, plan));
+        return super::runtime()?.block_on(run(options, plan, false));
     }
     let cluster = plan.cluster.clone();
     let outside = || prepare(&cluster).map(drop);
-    let ended = |status| match (guardian.abandoned_run(status), Death::of(status)) {
-        (Some(run_dir), Death::Crash(_)) => on_crash(&run_dir),
+    let repetition = (may_repeat && !sandbox::is_inside())
+        .then(|| Repetition::prepare("--client=wire").context("cannot prepare a repetition"))
+        .transpose()?;
+    let ended = |status: ExitStatus| match (guardian.abandoned_run(status), repetition) {
         (Some(run_dir), _) => conclude_crashed(&run_dir, options),
+        (None, Some(repetition)) if status.code() == Some(REPEAT) => {
+            print_notice(
+                "librdkafka has crashed on this broker; repeating the run with --client wire",
+            );
+            super::exit_of(repetition.run().context("cannot repeat the run")?)
+        }
         (None, _) => super::exit_of(status),
     };
-    super::in_two_processes_with(cluster.backend, outside, || run(options, plan), ended)
+    let inside = || run(options, plan, may_repeat && sandbox::is_inside());
+    super::in_two_processes_with(cluster.backend, outside, inside, ended)
 }
 
 fn conclude_crashed(run_dir: &RunDir, options: &RunOptions<'_>) -> Result<Exit, Failure> {
@@ -216,10 +206,10 @@ fn stored_plan(path: &Path, given: &[GivenFlag]) -> Result<Plan, Failure> {
     serde_json::from_value(json).map_err(|error| wrong(format!("invalid plan: {error}")))
 }
 
-async fn run(options: &RunOptions<'_>, plan: Plan) -> Result<Exit, Failure> {
+async fn run(options: &RunOptions<'_>, plan: Plan, may_repeat: bool) -> Result<Exit, Failure> {
     let interrupts = Interrupts::watch()?;
     let run_dir = RunDir::create(options.results, &plan.name)?;
-    let ended = run_in(&run_dir, options, plan, &interrupts).await;
+    let ended = run_in(&run_dir, options, plan, &interrupts, may_repeat).await;
     if let Err(unhealed) = require_healed(&run_dir) {
         if let Err(failure) = ended {
             warn!("{failure}");
@@ -238,8 +228,9 @@ async fn run_in(
     options: &RunOptions<'_>,
     plan: Plan,
     interrupts: &Interrupts,
+    may_repeat: bool,
 ) -> Result<Exit, Failure> {
-    let (console, _marker) = (begin_console(run_dir, options)?, Marker::create(run_dir));
+    let (console, marker) = (begin_console(run_dir, options)?, Marker::create(run_dir));
     info!("seed {}; the run is stored in {}", plan.seed, run_dir.path().display());
     let extensions = options.extensions.clone();
     let prepared = match extensions.attachment.clone() {
@@ -290,6 +281,11 @@ async fn run_in(
         );
         return Ok(Exit::Unknown);
     };
+    if may_repeat && !interrupts.is_stopped() && is_undecided_by_crash(run_dir, &verdict)? {
+        store_with_page(run_dir, &verdict)?;
+        drop(marker);
+        std::process::exit(REPEAT);
+    }
     // A campaign analyzes all its runs together.
     if test.plan.cluster.coverage && !is_one_of_many() {
         let files = CoverageFiles::of(run_dir.path());
@@ -310,10 +306,7 @@ fn conclude(
     options: &RunOptions<'_>,
     console: &Console,
 ) -> Result<Exit, Failure> {
-    run_dir.write_verdict(verdict)?;
-    let known = known_of(run_dir, verdict);
-    leave_page(run_dir, verdict, &known);
-    let known = known.notices;
+    let known = store_with_page(run_dir, verdict)?;
     let is_dispensable = !test.plan.keep_data && verdict.valid == Validity::True;
     if is_dispensable {
         run_dir.remove_data();

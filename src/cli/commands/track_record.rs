@@ -13,8 +13,8 @@ use rig::plan::fresh_seed;
 use rig::process::console::Console;
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
-use rig::run::store::{RunDir, can_store_in, write_json};
 use rig::scenario::{Scenario, find, track_record as built_in};
+use rig::store::{RunDir, can_store_in, write_json};
 use serde::Serialize;
 use tracing::info;
 
@@ -25,7 +25,7 @@ pub(super) fn track_record(args: &TrackRecordArgs) -> Result<Exit, Failure> {
     let cases = select(&args.bugs)?.iter().map(Case::new).collect::<Result<Vec<_>, _>>()?;
     args.page.as_deref().map(read_page).transpose()?;
     can_store_in(&args.results)?;
-    rig::plan::preflight::namespaces()?;
+    rig::plan::nodes::preflight::namespaces()?;
     let dir = RunDir::create_beside(&args.results, "track-record")?;
     let console = Console::begin(&args.output, Some(dir.path()))
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;

@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 
-use checkers::diagnosis::Cause;
 use checkers::{ANOMALIES, Class};
 use checkers::{clause_of, definition_of};
 use cluster::kafka::FAULT_FRIENDLY;
 use cluster::relay::{ClientApi, ErrorCode, Message, Side};
+use diagnosis::Cause;
 use history::combination::{FollowerState, PartitionEvent};
 use history::lane::Operation;
 use history::risky_state::RiskyState;
@@ -99,9 +99,10 @@ pub(super) fn causes() -> String {
         [format!("`{id}`{mark}"), cause.meaning().to_owned(), parent]
     });
     format!(
-        "# Causes\n\nThe causes that [`highwater explain`](../explain.md) can name. Their ids are \
-         stable. Those marked * match a current or fixed [defect in Apache Kafka](../findings.md), \
-         which `highwater nightly known-issues` lists. A [parent](../explain.md#general-and-specific-causes) is \
+        "# Causes\n\nThe causes that [`highwater explain`](../incidents.md#explain) can name. \
+         Their ids are stable. \
+         Those marked * match a current or fixed [defect in Apache Kafka](../findings.md), \
+         which `highwater nightly known-issues` lists. A [parent](diagnosis.md#general-and-specific-causes) is \
          named if the evidence does not decide among its children.\n\n{}",
         table(["cause", "meaning", "parent"], rows)
     )
@@ -120,14 +121,15 @@ pub(super) fn risky_states() -> String {
     let events = PartitionEvent::ALL.iter().map(|it| [code([it.name()]), it.meaning().to_owned()]);
     format!(
         "# Risky states\n\nThe states in which replication or an application is at risk. A \
-         [verdict](../verdict.md#risky-states) lists those that its history shows. A node has \
+         [verdict](verdict.md#risky-states) lists those that its history shows. A node has \
          *failed* while a verified fault has it killed, stopped, paused or cut off from the active \
          controller.\n\n## Replication\n\n{}\n## Any broker\n\nThe default run aims at these on \
-         [another system](../systems.md#the-default-run).\n\n{}\n## Applications\n\nA kill, stop or partition counts \
+         [another system](../systems.md#the-default-run-on-another-broker).\n\n{}\n\
+         ## Applications\n\nA kill, stop or partition counts \
          only if the application has had an output since the previous faults ended.\n\n{}\n## Operations\n\n\
-         Each state of replication forms a [pair](../verdict.md#risky-states) with each of these \
+         Each state of replication forms a [pair](verdict.md#risky-states) with each of these \
          requests of lanes.\n\n{}\n## Combinations\n\nEach state of a follower forms a \
-         [combination](../verdict.md#combinations) with each event, except that a lone leader has \
+         [combination](verdict.md#combinations) with each event, except that a lone leader has \
          no `election` or `reassignment`.\n\n{}\n{}",
         risky_states(RiskyState::is_of_replication),
         risky_states(RiskyState::is_black_box),

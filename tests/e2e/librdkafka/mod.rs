@@ -43,6 +43,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         transactions::open_transaction_survives_killing_every_broker,
         transactions::transactions_written_by_earlier_releases_are_readable,
         nodes::single_node_recovers_quickly_after_kill,
+        nodes::killed_controller_is_fenced_before_its_session_ends,
         nodes::simultaneous_shutdown_does_not_hang,
         nodes::connection_limit_does_not_block_replication,
         nodes::client_over_connection_limit_gets_an_error,

@@ -30,6 +30,24 @@ pub(crate) fn single_node_recovers_quickly_after_kill() {
     assert!(started.elapsed() < SOON, "{:?}", started.elapsed());
 }
 
+/// One of the nodes is the active controller when it is killed, so its heartbeat connection dies too.
+pub(crate) fn killed_controller_is_fenced_before_its_session_ends() {
+    let mut cluster = Cluster::start(3, &[LONG_SESSION, ("broker.heartbeat.interval.ms", "500")]);
+    (1..=3).for_each(|node| cluster.await_serving(node, 1));
+    for node in 1..=3 {
+        cluster.kill(node);
+        let started = Instant::now();
+        let consumer: BaseConsumer = config(&cluster.bootstrap()).create().expect("a consumer");
+        eventually("the fencing", || {
+            let metadata = consumer.fetch_metadata(None, Duration::from_secs(1)).ok()?;
+            (metadata.brokers().len() == 2).then_some(())
+        });
+        assert!(started.elapsed() < SOON, "{:?}", started.elapsed());
+        cluster.begin(node);
+        cluster.await_serving(node, 2);
+    }
+}
+
 /// Regression: each node awaited shutdown approval from a controller that had exited.
 pub(crate) fn simultaneous_shutdown_does_not_hang() {
     let mut cluster = Cluster::start(3, &[LONG_SESSION]);

@@ -43,7 +43,7 @@ impl Run {
         if results.join("latest/verdict.json").exists() {
             return Self { notes, verdict: json(&results, "verdict.json"), _dir: dir };
         }
-        // A lie to all clients can keep the rig from starting the workload, or crash librdkafka.
+        // A lie to all clients can keep the rig from starting the workload.
         let has_lied = notes.iter().any(|it| it.0 == EVERYONE && matches!(it.1, Note::Told));
         assert!(has_lied && !output.status.success(), "{}", output_text(&output));
         let verdict = json!({"valid": "unknown", "checkers": {"no verdict": {}}});

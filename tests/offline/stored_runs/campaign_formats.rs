@@ -13,7 +13,7 @@ use campaign::night::{Entry, Manifest};
 use campaign::prove::Proof;
 use campaign::reporting::Report;
 use history::format::Format;
-use rig::run::build::Build;
+use rig::store::build::Build;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

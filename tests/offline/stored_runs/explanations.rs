@@ -15,7 +15,7 @@ fn in_repository(path: &str) -> PathBuf {
 }
 
 fn recorded(name: &str) -> PathBuf {
-    in_repository(&format!("checkers/tests/causes/{name}.jsonl.zst"))
+    in_repository(&format!("crates/diagnosis/tests/causes/{name}.jsonl.zst"))
 }
 
 /// Extracts the history of a known issue into `directory`, and renumbers its remaining events.
@@ -51,7 +51,7 @@ fn items(array: &Value) -> impl Iterator<Item = &Value> {
 #[test]
 fn timeline_has_every_cited_event_and_no_variable_of_a_scenario() {
     let directory = tempfile::tempdir().unwrap();
-    let mut paths = files_in(&in_repository("checkers/tests/causes"));
+    let mut paths = files_in(&in_repository("crates/diagnosis/tests/causes"));
     paths.retain(|it| it.extension().is_some_and(|it| it == "zst"));
     let issues = ["raised-min-isr-unseen", "rejected-expansion-arrives"];
     paths.extend(issues.map(|name| known_issue(name, &directory)));

@@ -7,9 +7,9 @@ use std::env;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use checkers::diagnosis::facts::{Fact, Records, Statement};
-use checkers::diagnosis::{Diagnosis, diagnose, record_fate};
-use checkers::judge;
+use diagnosis::facts::{Fact, Records, Statement};
+use diagnosis::judge;
+use diagnosis::{Diagnosis, diagnose, record_fate};
 use history::{DiskValue, History};
 
 fn recordings() -> Vec<(PathBuf, History)> {

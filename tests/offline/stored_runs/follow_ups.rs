@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use campaign::findings::Register;
-use rig::run::build::Build;
+use rig::store::build::Build;
 use serde::Deserialize as _;
 use serde_json::json;
 

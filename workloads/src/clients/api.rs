@@ -7,6 +7,7 @@ use std::time::Duration;
 use history::ClientRole;
 use history::lane::AckType;
 use history::{Draft, Function, Key, Kind, MicroOp, Pair, Process, Rebalance, Value};
+use serde::{Deserialize, Serialize};
 use wire::TopicPartition;
 use wire::records::Payload;
 
@@ -87,7 +88,7 @@ pub(crate) struct SharedRecord {
 /// A producer client. Dropping it abandons its in-flight sends and reports them as indeterminate.
 pub(crate) trait Producer: Send + Sync {
     /// Enqueues a record. Exactly one delivery report follows, even if the record is rejected.
-    fn send(&self, send: OpenSend, record: &ProducerRecord<'_>) -> Queued;
+    fn send(&self, send: OpenSend, record: ProducerRecord<'_>) -> Queued;
 
     /// Returns false if the library always chooses the timestamp.
     fn sets_timestamps(&self) -> bool {
@@ -119,10 +120,11 @@ pub(crate) enum TransactionCall<'a> {
 }
 
 /// The identity with which a consumer's offsets are committed in a transaction.
-pub(crate) enum GroupMember {
-    Librdkafka(Arc<rdkafka::consumer::ConsumerGroupMetadata>),
-    /// The number of a consumer in the client driver.
-    External(u64),
+pub(crate) struct GroupMember {
+    /// Names it in the process that has the consumer.
+    pub(crate) number: u64,
+    /// Keeps that name valid.
+    pub(crate) _kept: Option<Box<dyn Send>>,
 }
 
 /// Receives a producer's results, on any thread.
@@ -160,17 +162,17 @@ pub(crate) trait Consumer: Send {
     fn group_member(&self) -> Result<GroupMember, DriverError>;
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("{cause}")]
+#[derive(Debug, thiserror::Error, Serialize, Deserialize)]
+#[error("{message}")]
 pub(crate) struct DriverError {
     /// The error as recorded in the history.
     pub(crate) code: String,
-    pub(crate) cause: Box<dyn std::error::Error + Send + Sync>,
+    pub(crate) message: String,
 }
 
 impl DriverError {
     pub(crate) fn new(code: String) -> Self {
-        Self { cause: code.clone().into(), code }
+        Self { message: code.clone(), code }
     }
 }
 
@@ -201,7 +203,7 @@ pub(crate) struct ProducerRecord<'a> {
     pub(crate) content: Encoded,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Position {
     Beginning,
     End,
@@ -302,7 +304,7 @@ pub struct Outcome {
 }
 
 /// The state of a consumer after an error event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Aftermath {
     /// The consumer recovers and keeps its position, unless it reports a rebalance.
     GoesOn,

@@ -5,6 +5,7 @@
 
 pub(crate) mod api;
 pub mod background_close;
+mod commits;
 pub(crate) mod direct;
 pub(crate) mod external;
 pub mod librdkafka;

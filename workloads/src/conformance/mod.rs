@@ -158,9 +158,12 @@ impl Conformance {
         if !self.takes("session").await {
             return;
         }
-        let ends = interrupted.into_iter().map(Interrupted::end);
-        let ended: Vec<_> = iter(ends).buffer_unordered(MAX_CONCURRENT_SESSIONS).collect().await;
-        self.record(&ended);
+        if !interrupted.is_empty() {
+            // They cannot be repeated, so no other suite may disturb them.
+            let _turn = self.context.turns.alone().await;
+            let ends = iter(interrupted.into_iter().map(Interrupted::end));
+            self.record(&ends.buffer_unordered(MAX_CONCURRENT_SESSIONS).collect::<Vec<_>>().await);
+        }
         let applies = self.suite("session", timeout).run(sessions::require_recorded_version).await;
         self.record(&applies);
         let mut last = applies.last().into_iter().flat_map(|attempt| &attempt.observations);
@@ -188,7 +191,8 @@ impl Conformance {
 
     fn suite(&self, name: &'static str, timeout: Duration) -> Suite<'_> {
         let budget = timeout * RETRY_BUDGET_FACTOR;
-        Suite { name, session: None, bootstrap: &self.context.bootstrap, seed: self.seed, budget }
+        let Context { bootstrap, turns, .. } = &self.context;
+        Suite { name, session: None, bootstrap, seed: self.seed, budget, turns }
     }
 
     fn record(&self, attempts: &[AttemptValue]) {

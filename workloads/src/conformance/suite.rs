@@ -10,6 +10,7 @@ use tokio::time::sleep;
 use super::attempt::Attempt;
 use super::observation::Abort;
 use crate::shared::rng::stream;
+use crate::shared::turns::Turns;
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(300);
 /// Limit on disturbed attempts per suite. Each attempt creates topics, so further retries would
@@ -25,6 +26,7 @@ pub(crate) struct Suite<'a> {
     pub(crate) seed: u64,
     /// Time budget for retries.
     pub(crate) budget: Duration,
+    pub(crate) turns: &'a Turns,
 }
 
 impl Suite<'_> {
@@ -35,6 +37,7 @@ impl Suite<'_> {
     ) -> Vec<AttemptValue> {
         let suffix = self.session.map_or_default(|number| format!("-{number}"));
         let name = format!("{}{suffix}", self.name);
+        let mut turn = Some(self.turns.shared().await);
         let deadline = Deadline::after(self.budget);
         let mut backoff = INITIAL_BACKOFF;
         let mut attempts = Vec::new();
@@ -46,12 +49,14 @@ impl Suite<'_> {
             attempt.watch_cluster().await;
             let result = Box::pin(checks(&mut attempt)).await;
             let value = attempt.finish(self.name, result).await;
+            drop(turn);
             attempts.push(AttemptValue { session: self.session, attempt: number, expiry, ..value });
             if !should_retry(&attempts) || deadline.expiry() == Some(Expiry::HardLimit) {
                 break;
             }
             sleep(backoff).await;
             backoff = (backoff * 2).min(self.budget / 4);
+            turn = self.turns.after(&attempts[attempts.len() - 1], &deadline).await;
         }
         attempts
     }

@@ -50,11 +50,13 @@ impl QueueClients {
         plan.validate()?;
         let keys = plan.keys();
         let live = Arc::new(LiveStats::new(&keys));
+        let librdkafka = Arc::new(Librdkafka::new(Arc::clone(&recorder)));
         let journal = Arc::new(Journal::new(recorder, Arc::clone(&live)));
         let codec = Codec { start_ms: now_ms() };
         let context = Context {
             plan: Arc::new(plan),
-            driver: Arc::new(Librdkafka),
+            driver: librdkafka.clone(),
+            librdkafka,
             direct: None,
             lane_support: Arc::new(LaneSupport::complete(false)),
             is_compacted: false,
@@ -69,6 +71,7 @@ impl QueueClients {
             transactions_paused: Arc::default(),
             expected_duration: Duration::MAX,
             suites: Arc::default(),
+            turns: Arc::default(),
             failure: Arc::default(),
             summary: Arc::default(),
             queue_runs: Arc::default(),

@@ -67,7 +67,7 @@ impl QueueClients {
         on_thread("closing-writes", writing)?
             .joined()
             .await?
-            .map_err(|reason| ClientError::Settings { client: "producer", reason: reason.into() })
+            .map_err(|reason| ClientError::Settings { client: "producer", reason: reason.message })
     }
 }
 

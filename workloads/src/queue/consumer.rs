@@ -34,6 +34,8 @@ pub(crate) struct Consumer {
     /// Whether the current client has sent `ListOffsets` requests. Records do not show that all have
     /// completed: after a leader change, one can still be queued for the former leader.
     has_looked_up: bool,
+    /// The number of records that the current client has returned.
+    received: usize,
     /// The last assign or subscribe, to be repeated by a fresh client.
     last_setup: ConsumerAction,
     /// The last position was lost: read from the beginning next.
@@ -57,6 +59,7 @@ impl Consumer {
             ready: false,
             positions: BTreeMap::new(),
             has_looked_up: false,
+            received: 0,
             last_setup: ConsumerAction::Crash,
             from_beginning: false,
             backoff_until_ns: 0,
@@ -127,6 +130,7 @@ impl Consumer {
         }
         self.ready = false;
         self.has_looked_up = false;
+        self.received = 0;
     }
 
     fn drop_client(&mut self) {
@@ -147,7 +151,12 @@ impl Consumer {
         self.backoff_until_ns = self.context.journal.now_ns() + BACKOFF_NS;
     }
 
+    /// A dead member blocks each rebalance until its session expires. A successor that crashed
+    /// meanwhile would block the next one, and the group might never read. It therefore stays.
     fn crash(&mut self) {
+        if self.context.plan.consumer.subscribes(self.number) && self.received == 0 {
+            return;
+        }
         let journal = Arc::clone(&self.context.journal);
         journal.invoke(self.process, Function::Crash, Value::Null, None);
         self.drop_client();
@@ -290,6 +299,7 @@ impl Consumer {
     fn after_records(&mut self, records: &BTreeMap<Key, Vec<Pair>>, rebalances: &[Rebalance]) {
         for (key, pairs) in records {
             if let (Some(index), Some((offset, _))) = (self.index(key), pairs.last()) {
+                self.received += pairs.len();
                 self.positions.insert(index, Position::Offset(offset + 1));
                 self.uncommitted.insert(index, offset + 1);
             }
@@ -379,7 +389,7 @@ mod tests {
     use super::*;
     use crate::queue::clients::QueueClients;
     use crate::shared::journal::tests::Deaf;
-    use crate::shared::plan::QueuePlan;
+    use crate::shared::plan::{ConsumerMode, QueuePlan};
 
     #[test]
     fn client_that_looked_up_an_offset_is_replaced_even_after_it_returned_records() {
@@ -391,6 +401,23 @@ mod tests {
             consumer.set_up();
             assert_eq!(consumer.incarnation, incarnation);
             consumer.after_records(&[(key.clone(), vec![(0, 0)])].into(), &[]);
+        }
+    }
+
+    #[test]
+    fn member_of_a_group_crashes_only_after_its_first_record() {
+        for (mode, crashes) in [(ConsumerMode::Subscribe, [0, 1]), (ConsumerMode::Assign, [2, 4])] {
+            let mut plan = QueuePlan::default();
+            plan.consumer.mode = mode;
+            let clients = QueueClients::new(plan, "", Arc::new(Deaf)).unwrap();
+            let mut consumer = Consumer::start(clients.context(), 0).unwrap();
+            let key = consumer.context.partitions.get(0).unwrap().key.clone();
+            for expected in crashes {
+                consumer.crash();
+                consumer.crash();
+                assert_eq!(consumer.incarnation, expected, "{mode:?}");
+                consumer.after_records(&[(key.clone(), vec![(0, 0)])].into(), &[]);
+            }
         }
     }
 

@@ -182,7 +182,7 @@ impl Producer {
         let time_ms = self.client.sets_timestamps().then(now_ms);
         let content = self.writer.encode(target.origin(), value, time_ms, record_key);
         let record = ProducerRecord { topic: &target.topic, partition: target.partition, content };
-        self.client.send(send, &record)
+        self.client.send(send, record)
     }
 
     /// Returns true if all brokers were down at any time since the last acknowledgement.

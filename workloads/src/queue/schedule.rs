@@ -243,6 +243,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::shared::plan::{ConsumerMode, ConsumerPlan};
 
     #[test]
     fn late_hour_rereads_no_more_than_an_early_one() {
@@ -258,7 +259,6 @@ mod tests {
         }
         assert!((reread_ns[0] / 2..2 * reread_ns[0]).contains(&reread_ns[3]), "{reread_ns:?}");
     }
-    use crate::shared::plan::{ConsumerMode, ConsumerPlan};
 
     fn plans() -> impl Strategy<Value = QueuePlan> {
         (1..4_usize, 1..5_u32, 1..6_u32, 1..5_u32, 10.0..3000.0_f64, 0.05..0.9_f64).prop_map(

@@ -176,7 +176,7 @@ impl ScriptedClient {
         let sizing = Sizing::AtLeast(self.context.plan.producer.value_bytes);
         let producer =
             Producer::start(&self.context, &config, sizing, completion).map_err(|reason| {
-                ClientError::Settings { client: "producer", reason: reason.into() }
+                ClientError::Settings { client: "producer", reason: reason.message }
             })?;
         Ok(ScriptedProducer { producer, reports })
     }

@@ -128,12 +128,12 @@ impl QueueRun {
 
 fn start_clients(context: &Context) -> Result<(Sender, Vec<Consumer>), ClientError> {
     let sender = Sender::start(context)
-        .map_err(|reason| ClientError::Settings { client: "producer", reason: reason.into() })?;
+        .map_err(|reason| ClientError::Settings { client: "producer", reason: reason.message })?;
     // Without polls a consumer has nothing to do.
     let consumers = if context.plan.poll_rate_per_s() > 0.0 { context.plan.consumers } else { 0 };
     let consumers = (0..consumers)
         .map(|number| Consumer::start(context.clone(), number))
         .collect::<Result<_, _>>()
-        .map_err(|reason| ClientError::Settings { client: "consumer", reason: reason.into() })?;
+        .map_err(|reason| ClientError::Settings { client: "consumer", reason: reason.message })?;
     Ok((sender, consumers))
 }

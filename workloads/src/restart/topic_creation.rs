@@ -11,6 +11,7 @@ use crate::conformance::attempt::Attempt;
 use crate::conformance::exchange::TIMEOUT_MS;
 use crate::conformance::observation::Abort;
 use crate::conformance::suite::Suite;
+use crate::shared::turns::Turns;
 
 /// Partitions per topic. Exceeds the number of brokers.
 const PARTITIONS: i32 = 6;
@@ -24,7 +25,10 @@ pub(crate) async fn create_topics_without_broker(
     seed: u64,
     budget: Duration,
 ) -> Vec<AttemptValue> {
-    Suite { name: "takeover", session: None, bootstrap, seed, budget }.run(create_topics).await
+    let turns = &Turns::default();
+    Suite { name: "takeover", session: None, bootstrap, seed, budget, turns }
+        .run(create_topics)
+        .await
 }
 
 async fn create_topics(attempt: &mut Attempt) -> Result<(), Abort> {

@@ -12,4 +12,5 @@ pub(crate) mod setback;
 pub(crate) mod stop;
 pub(crate) mod summary;
 pub mod thread;
+pub(crate) mod turns;
 pub(crate) mod values;

@@ -292,7 +292,8 @@ pub struct ConsumerPlan {
     pub reassign_every_ms: u64,
     /// The probability that an assign operation seeks to the beginning. Default: 0.25.
     pub seek_to_beginning_probability: f64,
-    /// Mean interval between a consumer's crashes. 0 disables them. Default: 30,000.
+    /// Mean interval between a consumer's crashes. 0 disables them. A subscribed client crashes
+    /// only after its first record. Default: 30,000.
     pub crash_every_ms: u64,
     /// Additional librdkafka configs, applied last. Secrets are not serialized.
     #[serde(serialize_with = "serialize_without_secrets")]

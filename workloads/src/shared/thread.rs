@@ -4,7 +4,6 @@ use std::io;
 use std::thread;
 
 use crate::shared::plan::PlanError;
-use rdkafka::error::KafkaError;
 use thiserror::Error;
 use tokio::sync::oneshot;
 
@@ -20,7 +19,7 @@ pub enum ClientError {
     Settings {
         /// `producer` or `consumer`.
         client: &'static str,
-        reason: KafkaError,
+        reason: String,
     },
     /// A thread could not be spawned.
     #[error("cannot start the thread `{thread}`: {source}")]

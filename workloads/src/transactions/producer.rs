@@ -176,7 +176,7 @@ impl TransactionalProducer {
         let content = self.writer.encode(target.origin(), value, time_ms, record_key);
         let record = ProducerRecord { topic: &target.topic, partition: target.partition, content };
         // A rejected send gets a delivery report too.
-        client.send(OpenSend { process: self.number, key, value, since_ns: 0 }, &record);
+        client.send(OpenSend { process: self.number, key, value, since_ns: 0 }, record);
         Some(value)
     }
 
@@ -307,7 +307,7 @@ mod tests {
     }
 
     impl Producer for FakeLibrary {
-        fn send(&self, send: OpenSend, _: &ProducerRecord<'_>) -> Queued {
+        fn send(&self, send: OpenSend, _: ProducerRecord<'_>) -> Queued {
             let reports = self.reports.as_ref().unwrap();
             if self.failing == "send" {
                 reports.failed(send, Outcome { kind: Kind::Info, error: "send".into() });
@@ -349,7 +349,7 @@ mod tests {
             let mut producer = TransactionalProducer::start(&context, "id").unwrap();
             producer.begin().unwrap();
             let value = producer.send(0).unwrap();
-            let (member, offsets) = (&GroupMember::External(1), BTreeMap::new());
+            let (member, offsets) = (&GroupMember { number: 1, _kept: None }, BTreeMap::new());
             producer.send_offsets(Consumed { group: "g", member, offsets, outputs: Vec::new() });
             end(&mut producer);
             assert_eq!(producer.is_usable(), is_usable, "{failing}");

@@ -20,6 +20,7 @@ use crate::shared::records::verifier::RecordVerifier;
 use crate::shared::records::writer::{RecordWriter, Sizing, Variety};
 use crate::shared::summary::QueueSummary;
 use crate::shared::thread::ClientError;
+use crate::shared::turns::Turns;
 use crate::shared::values::{FIRST_TRANSACTIONAL_VALUE, NextValues};
 
 /// Context shared by all clients of a run.
@@ -28,6 +29,7 @@ pub struct Context {
     pub(crate) plan: Arc<QueuePlan>,
     /// The client library under test.
     pub(crate) driver: Arc<dyn Driver>,
+    pub(crate) librdkafka: Arc<Librdkafka>,
     /// Replaces librdkafka in the closing writes and final reads.
     pub(crate) direct: Option<Arc<Direct>>,
     pub(crate) lane_support: Arc<LaneSupport>,
@@ -51,6 +53,7 @@ pub struct Context {
     pub(crate) next_transactional_value: Arc<AtomicI64>,
     /// The conformance suites that a workload has taken.
     pub(crate) suites: Arc<tokio::sync::Mutex<BTreeSet<&'static str>>>,
+    pub(crate) turns: Arc<Turns>,
     /// An error of a workload's thread, which fails the run.
     pub(crate) failure: Arc<tokio::sync::Mutex<Option<ClientError>>>,
     /// How often the `queue` workload has started, and how it last ended.
@@ -63,7 +66,7 @@ impl Context {
     /// test. Drops that client's config overrides, except the one that determines what reads see.
     pub(crate) fn with_own_client(mut self) -> Self {
         if self.driver.is_external() {
-            self.driver = Arc::new(Librdkafka);
+            self.driver = self.librdkafka.clone();
             let plan = Arc::make_mut(&mut self.plan);
             plan.producer.extra.clear();
             plan.consumer.extra.retain(|name, _| name == "isolation.level");

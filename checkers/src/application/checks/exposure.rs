@@ -2,7 +2,7 @@
 
 use crate::application::model::observations::Observations;
 use crate::checks::findings::Findings;
-use crate::risky_states::risky_states;
+use crate::measure::risky_states::risky_states;
 use crate::verdict::application_ledger::ApplicationLedger;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;

@@ -6,7 +6,7 @@
 
 mod exposure;
 mod logs;
-pub(crate) mod results;
+pub mod results;
 
 use std::fmt::Write as _;
 
@@ -95,7 +95,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
 }
 
 /// Returns the anomaly that `range` shows under the application's guarantee.
-pub(crate) fn anomaly_of(seen: &Observations<'_>, range: &Range<'_>) -> Option<AnomalyKind> {
+pub fn anomaly_of(seen: &Observations<'_>, range: &Range<'_>) -> Option<AnomalyKind> {
     match (range.fate, seen.declaration.guarantee) {
         (Fate::Lost(Loss::Input | Loss::Output), _) => Some(AnomalyKind::LostWrite),
         (Fate::Lost(_), Guarantee::AtMostOnce) | (Fate::Repeated, Guarantee::AtLeastOnce) => None,
@@ -108,7 +108,7 @@ pub(crate) fn anomaly_of(seen: &Observations<'_>, range: &Range<'_>) -> Option<A
 }
 
 /// Describes a range for which [`anomaly_of`] returns an anomaly.
-pub(crate) fn example(seen: &Observations<'_>, range: &Range<'_>) -> Example {
+pub fn example(seen: &Observations<'_>, range: &Range<'_>) -> Example {
     let Range { first, last, stream, .. } = range;
     let (records, has) = (range.describe(), if range.count == 1 { "has" } else { "have" });
     let mut ops = vec![first.completed().index, last.completed().index];
@@ -167,7 +167,7 @@ pub(crate) fn example(seen: &Observations<'_>, range: &Range<'_>) -> Example {
 }
 
 /// Names the output that lacks the first record of `range`, if another one has it.
-pub(crate) fn lacking_output(seen: &Observations<'_>, range: &Range<'_>) -> Option<String> {
+pub fn lacking_output(seen: &Observations<'_>, range: &Range<'_>) -> Option<String> {
     let record = Some(range.first).filter(|record| !record.outputs.is_empty())?;
     match Outputs::new(seen).shortfall(seen, record.id, &record.outputs)? {
         Shortfall::In(topic) => Some(printable(topic.unwrap_or(STORE))),
@@ -176,7 +176,7 @@ pub(crate) fn lacking_output(seen: &Observations<'_>, range: &Range<'_>) -> Opti
 }
 
 /// Describes the first output whose id no input had, and returns the number of such outputs.
-pub(crate) fn invented(fates: &Fates<'_>) -> Option<(Example, u64)> {
+pub fn invented(fates: &Fates<'_>) -> Option<(Example, u64)> {
     let all = fates.invented();
     let (id, output) = all.first()?;
     let text = format!("{} has the id `{}`, which no input had.", output.describe(), printable(id));
@@ -184,7 +184,7 @@ pub(crate) fn invented(fates: &Fates<'_>) -> Option<(Example, u64)> {
     Some((Example { ops: vec![output.at.index], ..example }, all.len() as u64))
 }
 
-pub(crate) fn idle_time(settled: &Settled) -> String {
+pub fn idle_time(settled: &Settled) -> String {
     let idle_ms = settled.timing.budget_ms.unwrap_or(settled.timing.waited_ms);
     format!("{:.0} s", idle_ms as f64 / 1e3)
 }
@@ -261,7 +261,7 @@ fn check_evidence(fates: &Fates<'_>, ledger: &ApplicationLedger, findings: &mut 
 }
 
 /// Describes a source that has stalled.
-pub(crate) fn silent_source(seen: &Observations<'_>) -> Option<Example> {
+pub fn silent_source(seen: &Observations<'_>) -> Option<Example> {
     let (report, (at, settled)) = stalled_source(seen).zip(seen.waits.last().copied())?;
     let text = format!("The source reported no id within {} of the recovery.", idle_time(settled));
     Some(Example { ops: vec![report.index, at.index], text, ..Example::default() })
@@ -337,7 +337,7 @@ fn nothing_processed(seen: &Observations<'_>) -> String {
 
 /// Describes the nodes that were not running, and quotes the end of one log. Prefers the log of
 /// such a node.
-pub(crate) fn instance_state(settled: &Settled) -> Option<String> {
+pub fn instance_state(settled: &Settled) -> Option<String> {
     let exited = settled.exited.iter();
     let mut sentences: Vec<String> = exited
         .map(|(node, state)| format!("{node} was not running: {}", printable(state)))
@@ -378,7 +378,7 @@ fn check_order(seen: &Observations<'_>, findings: &mut Findings) {
     }
 }
 
-pub(crate) fn scattered(Scattered { stream, key, outputs }: &Scattered<'_>) -> Example {
+pub fn scattered(Scattered { stream, key, outputs }: &Scattered<'_>) -> Example {
     let (key, partitions) =
         (printable(key), outputs.keys().copied().collect::<Vec<_>>().join(", "));
     let text = format!(
@@ -388,7 +388,7 @@ pub(crate) fn scattered(Scattered { stream, key, outputs }: &Scattered<'_>) -> E
     Example::new(stream, text).lines(events)
 }
 
-pub(crate) fn inverted(inversion: &Inversion<'_>) -> Example {
+pub fn inverted(inversion: &Inversion<'_>) -> Example {
     let Inversion { earlier: (earlier, late_output), later: (later, early_output) } = inversion;
     let offsets = [earlier, later].map(|record| record.offset().unwrap_or_default());
     let text = format!(
@@ -436,7 +436,7 @@ fn check_failover(seen: &Observations<'_>, all: &[Resumption<'_>], findings: &mu
 }
 
 /// Describes the records that a translated offset skips, if any.
-pub(crate) fn skipped(resumption: &Resumption<'_>) -> Option<Example> {
+pub fn skipped(resumption: &Resumption<'_>) -> Option<Example> {
     let Resumption { at, translated, offset, skipped, .. } = resumption;
     let (first, last) = skipped.first().zip(skipped.last())?;
     let text = format!(

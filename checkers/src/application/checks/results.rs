@@ -20,11 +20,11 @@ use crate::verdict::gaps::GapOrigin;
 use crate::verdict::names::REFERENCE;
 
 /// A result that differs from the reference.
-pub(crate) struct Difference {
-    pub(crate) anomaly: AnomalyKind,
-    pub(crate) example: Example,
+pub struct Difference {
+    pub anomaly: AnomalyKind,
+    pub example: Example,
     /// How it compares with the reference, if both are one number.
-    pub(crate) direction: Option<Ordering>,
+    pub direction: Option<Ordering>,
 }
 
 pub(super) fn check(seen: &Observations<'_>, findings: &mut Findings) {
@@ -55,7 +55,7 @@ const UNFINISHED: &str =
     "the application had records left to consume, so its results are not final";
 
 /// Returns the wrong results, or why the comparison proves nothing.
-pub(crate) fn differences(seen: &Observations<'_>) -> Result<Vec<Difference>, String> {
+pub fn differences(seen: &Observations<'_>) -> Result<Vec<Difference>, String> {
     let (references, tested) = (&seen.references, &seen.references.tested);
     let expected = references.expected.as_ref().map_err(String::clone)?;
     let wait = seen.waits.last().copied();

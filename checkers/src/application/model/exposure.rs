@@ -3,7 +3,7 @@
 
 use history::History;
 
-use crate::risky_states::shows_work;
+use crate::measure::risky_states::shows_work;
 
 /// Returns the number of episodes, and the number of those by whose end the application had had an
 /// output since the previous one.

@@ -11,7 +11,7 @@ use super::observations::{Observations, Record, partition_of};
 use crate::verdict::application_ledger::FailoverLedger;
 
 /// The effect of resuming at one translated offset.
-pub(crate) struct Resumption<'a> {
+pub struct Resumption<'a> {
     pub(crate) at: Moment,
     pub(crate) translated: &'a Translated,
     pub(crate) offset: i64,
@@ -20,7 +20,7 @@ pub(crate) struct Resumption<'a> {
     pub(crate) reread: u64,
 }
 
-pub(crate) fn resumptions<'a>(seen: &'a Observations<'a>) -> Vec<Resumption<'a>> {
+pub fn resumptions<'a>(seen: &'a Observations<'a>) -> Vec<Resumption<'a>> {
     let resumptions = seen.translated.iter().filter_map(|&(at, translated)| {
         let offset = translated.offset?;
         let mut result = Resumption { at, translated, offset, skipped: Vec::new(), reread: 0 };

@@ -28,7 +28,7 @@ use crate::model::delivery::{Delivery, Visibility, delivery};
 use crate::model::permissions::{Missing, Permission, Permissions};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub enum Fate {
     Delivered,
     /// It has more outputs in one topic than copies in the input.
     Repeated,
@@ -49,7 +49,7 @@ pub(crate) enum Fate {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Loss {
+pub enum Loss {
     /// The acknowledged input is not in its partition.
     Input,
     /// An output was read from the cluster, but is no longer there.
@@ -64,7 +64,7 @@ pub(crate) enum Loss {
 
 /// The evidence that is missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Gap {
+pub enum Gap {
     /// The outputs were not read completely, or none has a known id.
     OutputRead,
     InputRead,
@@ -84,24 +84,24 @@ pub(crate) enum Gap {
 
 /// Consecutive records of a stream with the same fate, ignoring unacknowledged ones.
 #[derive(Debug)]
-pub(crate) struct Range<'a> {
-    pub(crate) fate: Fate,
-    pub(crate) stream: &'a Stream<'a>,
-    pub(crate) first: &'a Record<'a>,
-    pub(crate) last: &'a Record<'a>,
-    pub(crate) count: u64,
+pub struct Range<'a> {
+    pub fate: Fate,
+    pub stream: &'a Stream<'a>,
+    pub first: &'a Record<'a>,
+    pub last: &'a Record<'a>,
+    pub count: u64,
     /// The records before `first` and after `last`, ignoring unacknowledged ones.
-    pub(crate) previous: Option<&'a Record<'a>>,
-    pub(crate) next: Option<&'a Record<'a>>,
+    pub previous: Option<&'a Record<'a>>,
+    pub next: Option<&'a Record<'a>>,
 }
 
 impl Range<'_> {
-    pub(crate) fn offsets(&self) -> Option<(i64, i64)> {
+    pub fn offsets(&self) -> Option<(i64, i64)> {
         self.first.offset().zip(self.last.offset())
     }
 
     /// Describes the records, as in `offsets 5 to 9 (ids a to e)`.
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         let (first, last) = (printable(self.first.id), printable(self.last.id));
         let ids =
             if self.count == 1 { format!("id {first}") } else { format!("ids {first} to {last}") };
@@ -123,15 +123,15 @@ struct Progress {
     reused: Option<i64>,
 }
 
-pub(crate) struct Fates<'a> {
-    pub(crate) seen: Observations<'a>,
+pub struct Fates<'a> {
+    pub seen: Observations<'a>,
     /// The fate of each of [`Observations::records`].
-    pub(crate) of: Vec<Fate>,
+    pub of: Vec<Fate>,
 }
 
 impl<'a> Fates<'a> {
     /// Returns `None` if the run has no application.
-    pub(crate) fn new(history: &'a History) -> Option<Self> {
+    pub fn new(history: &'a History) -> Option<Self> {
         let seen = Observations::new(history)?;
         let mut of: Vec<Fate> = {
             let judge = Judge::new(&seen);
@@ -174,7 +174,7 @@ impl<'a> Fates<'a> {
 
     /// Returns the ranges of every stream, and then those of the inputs that the cluster lost. The
     /// latter are kept apart because other records may have the same offsets.
-    pub(crate) fn ranges(&self) -> Vec<Range<'_>> {
+    pub fn ranges(&self) -> Vec<Range<'_>> {
         let (mut ranges, mut losses): (Vec<Range<'_>>, Vec<Range<'_>>) = Default::default();
         for stream in self.seen.streams.values() {
             let (start, lost_start) = (ranges.len(), losses.len());
@@ -213,7 +213,7 @@ impl<'a> Fates<'a> {
 
 /// Returns a permission under which the cluster may have dropped an output of `record`, or the
 /// group's offsets, before they were read.
-pub(crate) fn cluster_may_lose<'a>(
+pub fn cluster_may_lose<'a>(
     permissions: &'a Permissions<'_>,
     record: &Record<'_>,
 ) -> Option<&'a Permission> {

@@ -1,5 +1,5 @@
 //! What happened to the records of a user's application. `application/checks/` turns this into
-//! findings, and `diagnosis/recognizers/application/` into causes.
+//! findings, and the diagnosis into causes.
 //!
 //! | file | purpose |
 //! |---|---|
@@ -13,10 +13,10 @@
 //! | `reference.rs` | the outputs that reference runs define |
 
 pub(crate) mod exposure;
-pub(crate) mod failover;
-pub(crate) mod fate;
+pub mod failover;
+pub mod fate;
 pub(crate) mod logs;
-pub(crate) mod observations;
-pub(crate) mod order;
+pub mod observations;
+pub mod order;
 pub(crate) mod outputs;
 pub(crate) mod reference;

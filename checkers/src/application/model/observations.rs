@@ -16,10 +16,10 @@ use crate::model::permissions::topic_of;
 
 /// One output, as one read returned it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sighting<'a> {
+pub struct Sighting<'a> {
     pub(crate) location: &'a Location,
     pub(crate) offset: i64,
-    pub(crate) at: Moment,
+    pub at: Moment,
 }
 
 impl<'a> Sighting<'a> {
@@ -28,7 +28,7 @@ impl<'a> Sighting<'a> {
         partition_of(self.location).map(topic_of)
     }
 
-    pub(crate) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         match self.location {
             Location::Store => format!("row {} of the store", self.offset),
             partition => format!("{}@{}", name_of(partition), self.offset),
@@ -38,21 +38,21 @@ impl<'a> Sighting<'a> {
 
 /// An id that the rig sent or that a source reported.
 #[derive(Debug)]
-pub(crate) struct Record<'a> {
-    pub(crate) id: &'a str,
+pub struct Record<'a> {
+    pub id: &'a str,
     pub(crate) key: &'a str,
     /// The input partition, or the instance of a source.
-    pub(crate) stream: &'a str,
+    pub stream: &'a str,
     /// The start of the send, or the first report.
-    pub(crate) started: Moment,
+    pub started: Moment,
     pub(crate) result: Option<(SendResult, Moment)>,
-    pub(crate) reports: u32,
+    pub reports: u32,
     /// Its offsets according to the final read of the input.
     pub(crate) copies: Vec<i64>,
     /// Its outputs according to the final reads, in offset order within each location.
-    pub(crate) outputs: Vec<Sighting<'a>>,
+    pub outputs: Vec<Sighting<'a>>,
     /// Its outputs as they were seen during the run, earliest first.
-    pub(crate) live: Vec<Sighting<'a>>,
+    pub live: Vec<Sighting<'a>>,
 }
 
 impl<'a> Record<'a> {
@@ -81,16 +81,16 @@ impl<'a> Record<'a> {
     }
 
     /// Returns the offset of its first copy in the input. A source's records have none.
-    pub(crate) fn offset(&self) -> Option<i64> {
+    pub fn offset(&self) -> Option<i64> {
         self.copies.first().copied().or(self.acknowledged_offset()).or(self.aborted_offset())
     }
 
     /// Returns the completion of the send, or else its start.
-    pub(crate) fn completed(&self) -> Moment {
+    pub fn completed(&self) -> Moment {
         self.result.map_or(self.started, |(_, at)| at)
     }
 
-    pub(crate) const fn has_output(&self) -> bool {
+    pub const fn has_output(&self) -> bool {
         !self.outputs.is_empty() || !self.live.is_empty()
     }
 
@@ -107,24 +107,24 @@ impl<'a> Record<'a> {
 
 /// The state of the application's consumer groups in one input partition.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sample<'a> {
-    pub(crate) at: Moment,
+pub struct Sample<'a> {
+    pub at: Moment,
     /// The lowest offset that any group has committed.
-    pub(crate) committed: Option<i64>,
+    pub committed: Option<i64>,
     /// The highest value of `committed` so far.
-    pub(crate) highest: Option<i64>,
+    pub highest: Option<i64>,
     /// The last known owner.
-    pub(crate) owner: Option<&'a str>,
+    pub owner: Option<&'a str>,
 }
 
 /// An input partition, or an instance of a source.
 #[derive(Debug, Default)]
-pub(crate) struct Stream<'a> {
+pub struct Stream<'a> {
     /// Positions in [`Observations::records`], ordered by offset or by report. Inputs without a
     /// known offset are absent.
     pub(crate) records: Vec<usize>,
     /// Each differs from the one before.
-    pub(crate) samples: Vec<Sample<'a>>,
+    pub samples: Vec<Sample<'a>>,
     groups: BTreeMap<&'a str, i64>,
 }
 
@@ -135,12 +135,12 @@ impl<'a> Stream<'a> {
     }
 
     /// Returns the first sample with a committed offset above `offset`.
-    pub(crate) fn passing(&self, offset: i64) -> Option<&Sample<'a>> {
+    pub fn passing(&self, offset: i64) -> Option<&Sample<'a>> {
         self.samples.get(self.samples.partition_point(|sample| sample.highest <= Some(offset)))
     }
 
     /// Splits the samples into those before `at` and the others.
-    pub(crate) fn split(&self, at: Moment) -> (&[Sample<'a>], &[Sample<'a>]) {
+    pub fn split(&self, at: Moment) -> (&[Sample<'a>], &[Sample<'a>]) {
         self.samples.split_at(self.samples.partition_point(|sample| sample.at < at))
     }
 
@@ -176,18 +176,18 @@ impl FinalRead<'_> {
 }
 
 #[derive(Debug)]
-pub(crate) struct Observations<'a> {
-    pub(crate) history: &'a History,
-    pub(crate) declaration: &'a Declaration,
+pub struct Observations<'a> {
+    pub history: &'a History,
+    pub declaration: &'a Declaration,
     /// In the order of their sends or first reports.
-    pub(crate) records: Vec<Record<'a>>,
+    pub records: Vec<Record<'a>>,
     pub(crate) streams: BTreeMap<&'a str, Stream<'a>>,
     pub(crate) input_reads: BTreeMap<&'a str, FinalRead<'a>>,
     /// By partition. `None` is a sink's store.
     pub(crate) output_reads: BTreeMap<Option<&'a str>, FinalRead<'a>>,
-    pub(crate) waits: Vec<(Moment, &'a Settled)>,
+    pub waits: Vec<(Moment, &'a Settled)>,
     /// The samples in which a group's assignment differs from its last one.
-    pub(crate) rebalances: Vec<Moment>,
+    pub rebalances: Vec<Moment>,
     assignments: BTreeMap<&'a str, &'a BTreeMap<String, String>>,
     pub(crate) last_report: Option<Moment>,
     pub(crate) disaster: Option<Moment>,
@@ -204,7 +204,7 @@ pub(crate) struct Observations<'a> {
     pub(crate) has_started: bool,
     /// The names of the risky states that a steered run aimed at.
     pub(crate) aims: &'a [String],
-    pub(crate) references: References<'a>,
+    pub references: References<'a>,
     /// The first id that was among the outputs before it was sent.
     pub(crate) first_leftover: Option<&'a str>,
 }
@@ -473,7 +473,7 @@ impl<'a> Observations<'a> {
     }
 
     /// Returns the last wait before a mirror's disaster, or else the last wait.
-    pub(crate) fn wait_before_disaster(&self) -> Option<(Moment, &'a Settled)> {
+    pub fn wait_before_disaster(&self) -> Option<(Moment, &'a Settled)> {
         let disaster = self.disaster.unwrap_or(Moment::NEVER);
         self.waits.iter().rfind(|(at, _)| *at < disaster).copied()
     }

@@ -13,19 +13,19 @@ use history::application::Location;
 use super::observations::{Observations, Record, Sighting, name_of};
 
 /// A record whose first output precedes that of an earlier record with the same key.
-pub(crate) struct Inversion<'a> {
-    pub(crate) earlier: (&'a Record<'a>, Sighting<'a>),
-    pub(crate) later: (&'a Record<'a>, Sighting<'a>),
+pub struct Inversion<'a> {
+    pub earlier: (&'a Record<'a>, Sighting<'a>),
+    pub later: (&'a Record<'a>, Sighting<'a>),
 }
 
 #[derive(Default)]
-pub(crate) struct Comparison<'a> {
+pub struct Comparison<'a> {
     /// The number of outputs that had a predecessor to be compared with.
     pub(crate) compared: u64,
-    pub(crate) inversions: Vec<Inversion<'a>>,
+    pub inversions: Vec<Inversion<'a>>,
 }
 
-pub(crate) fn compare<'a>(seen: &'a Observations<'a>) -> Comparison<'a> {
+pub fn compare<'a>(seen: &'a Observations<'a>) -> Comparison<'a> {
     let mut result = Comparison::default();
     for stream in seen.streams.values() {
         let mut highest: BTreeMap<(&str, &Location), (&Record<'_>, Sighting<'_>)> = BTreeMap::new();
@@ -47,14 +47,14 @@ pub(crate) fn compare<'a>(seen: &'a Observations<'a>) -> Comparison<'a> {
 }
 
 /// A key whose outputs are in several partitions of one topic.
-pub(crate) struct Scattered<'a> {
+pub struct Scattered<'a> {
     pub(crate) stream: &'a str,
     pub(crate) key: &'a str,
     /// One output in each of the partitions.
     pub(crate) outputs: BTreeMap<&'a str, Sighting<'a>>,
 }
 
-pub(crate) fn scattered_keys<'a>(seen: &Observations<'a>) -> Vec<Scattered<'a>> {
+pub fn scattered_keys<'a>(seen: &Observations<'a>) -> Vec<Scattered<'a>> {
     // Partitions that are added during the run legitimately move keys.
     let declared = seen.declaration.outputs.len();
     if declared > 0 && seen.output_reads.keys().flatten().count() > declared {

@@ -64,8 +64,8 @@ pub(crate) enum Expected {
 }
 
 #[derive(Debug)]
-pub(crate) struct References<'a> {
-    pub(crate) outputs: &'a [Referenced],
+pub struct References<'a> {
+    pub outputs: &'a [Referenced],
     pub(crate) tested: Results<'a>,
     /// The expected results, or why there are none.
     pub(crate) expected: Result<Results<'a>, String>,

@@ -66,7 +66,7 @@ pub(crate) fn unconfirmed_faults(history: &History) -> Vec<Sentence> {
 mod tests {
     use serde_json::json;
 
-    use crate::diagnosis::fixture::Fixture;
+    use crate::fixture::Fixture;
 
     fn reasons_of(history: &history::History) -> Vec<String> {
         super::unconfirmed_faults(history).iter().map(ToString::to_string).collect()

@@ -1,4 +1,4 @@
-//! The rules whose violation is an `illegal-decision`. `docs/replication-rules.md` explains each.
+//! The rules whose violation is an `illegal-decision`. `docs/reference/verdict.md` explains each.
 
 use crate::checks::findings::Findings;
 use crate::verdict::Example;
@@ -8,7 +8,7 @@ use crate::verdict::class::Class;
 macro_rules! rules {
     ($($variant:ident = $name:literal: $requirement:literal,)*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(crate) enum Rule {
+        pub enum Rule {
             $($variant,)*
         }
 
@@ -17,7 +17,7 @@ macro_rules! rules {
             pub(super) const ALL: &[Self] = &[$(Self::$variant,)*];
 
             /// Returns the check ID.
-            pub(crate) const fn id(self) -> &'static str {
+            pub const fn id(self) -> &'static str {
                 match self {
                     $(Self::$variant => concat!("decisions.", $name),)*
                 }

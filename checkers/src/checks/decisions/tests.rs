@@ -9,8 +9,7 @@ use history::decision::{ELR_FEATURE, MIN_ISR, PartitionState, UNCLEAN_ELECTION};
 use serde_json::{Value, json};
 
 use super::rule::Rule;
-use crate::diagnosis::diagnose;
-use crate::diagnosis::fixture::Fixture;
+use crate::fixture::Fixture;
 use crate::judge;
 use crate::model::decisions::partition::Members;
 use crate::model::decisions::state::ElectionKind;
@@ -309,9 +308,12 @@ fn known_defect_is_recognized_without_a_loss_only_by_its_trigger() {
     ] {
         let is_recognized = alternatives(&format!("{script}; follower 2 4")).map(|mut run| {
             let history = promise(&mut run, 1).history();
-            diagnose(&history, &judge(&history, &crate::Options::default()))
-                .iter()
-                .any(|it| it.cause == cause)
+            diagnosis::diagnose(
+                &history,
+                &diagnosis::judge(&history, &diagnosis::Options::default()),
+            )
+            .iter()
+            .any(|it| it.cause == cause)
         });
         assert_eq!(is_recognized, [true, false], "{script}");
     }
@@ -475,7 +477,7 @@ fn manual_gives_each_replication_rule_an_existing_check_or_a_reason() {
     let read = |path| {
         std::fs::read_to_string(format!("{}/../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
     };
-    let (page, rules) = (read("docs/replication-rules.md"), read("crates/replication/README.md"));
+    let (page, rules) = (read("docs/reference/verdict.md"), read("crates/replication/README.md"));
     let defined = rules.lines().filter_map(|it| Some(it.strip_prefix("**R")?.split_once(".**")?.0));
     let rows: Vec<Vec<&str>> = page
         .lines()

@@ -2,7 +2,9 @@
 //! `controller-fault` and `fatal-fault`. Messages that an injected fault explains are allowed.
 //!
 //! A decrease of the high watermark counts only if the replica truncated to that offset in the same
-//! leader epoch, because a follower also adopts the lower high watermark of a new leader.
+//! leader epoch, because a follower also adopts the lower high watermark of a new leader. The log
+//! must also be the one that it truncated: a follower that discarded it to continue at the leader's
+//! start moves its empty log back to the first offset of the batch that contains that start.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +53,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
                 truncated.insert((node, partition), *offset);
                 continue;
             }
-            NodeEvent::Following | NodeEvent::Election => {
+            NodeEvent::Following | NodeEvent::Election | NodeEvent::LogReset => {
                 truncated.remove(&(node, partition));
                 continue;
             }

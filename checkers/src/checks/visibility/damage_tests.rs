@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::diagnosis::fixture::Fixture;
+use crate::fixture::Fixture;
 use crate::{Options, Verdict, judge};
 
 const ALL: &[i32] = &[1, 2, 3];

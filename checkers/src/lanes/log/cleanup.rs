@@ -6,15 +6,15 @@
 use history::lane::{LogRead, Outcome, ReadRecord, Reply, Write};
 
 use super::{Log, Sent, Topic};
-use crate::lanes::broken::Now;
-use crate::lanes::cleanup_configs::Cleanup;
-use crate::lanes::exemptions::Cause;
-use crate::lanes::register::Certainty;
-use crate::lanes::rule::Rule;
+use crate::lanes::rules::broken::Now;
+use crate::lanes::rules::exemptions::Cause;
+use crate::lanes::rules::register::Certainty;
+use crate::lanes::rules::rule::Rule;
+use crate::lanes::topic::cleanup_configs::Cleanup;
 
 /// How a broker may have removed a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Removal {
+pub enum Removal {
     Deletion,
     Compaction,
 }
@@ -30,14 +30,14 @@ struct Deletion {
 
 /// The `DeleteRecords` requests of a partition.
 #[derive(Debug, Default)]
-pub(in crate::lanes) struct RecordDeletions {
+pub(crate) struct RecordDeletions {
     requests: Vec<Deletion>,
     /// The broker, offset and index of an acknowledged request that must still be in effect.
     acknowledged: Option<(i32, i64, u64)>,
 }
 
 impl RecordDeletions {
-    pub(in crate::lanes) fn request(&mut self, before: i64, write: &Write, now: &Now) {
+    pub(crate) fn request(&mut self, before: i64, write: &Write, now: &Now) {
         let before = match write.outcome {
             _ if Certainty::of(write) == Certainty::Rejected => return,
             _ if before >= 0 => before,

@@ -13,9 +13,9 @@
 use history::lane::LogRead;
 
 use super::{Excuse, Log, Sent, Topic};
-use crate::lanes::broken::{Now, Subject};
-use crate::lanes::exemptions::{Cause, Exemption, UNCHECKED_KEYS};
-use crate::lanes::rule::Rule;
+use crate::lanes::rules::broken::{Now, Subject};
+use crate::lanes::rules::exemptions::{Cause, Exemption, UNCHECKED_KEYS};
+use crate::lanes::rules::rule::Rule;
 use crate::lanes::transactions::{Transactions, TxnState};
 use crate::model::compaction::table::{KeyTable, Seen, Version};
 use crate::model::permissions::Act;

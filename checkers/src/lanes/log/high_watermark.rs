@@ -10,8 +10,8 @@
 
 use history::lane::{LogRead, Lookup};
 
-use crate::lanes::broken::{Detail, Now, Subject};
-use crate::lanes::rule::Rule;
+use crate::lanes::rules::broken::{Detail, Now, Subject};
+use crate::lanes::rules::rule::Rule;
 
 /// The rule that a lower high watermark breaks, and what had happened to the offset.
 type Kind = (Rule, &'static str);
@@ -32,7 +32,7 @@ struct Implied {
 
 /// The responses that no high watermark has bounded yet.
 #[derive(Debug, Default)]
-pub(in crate::lanes) struct HighWatermark {
+pub(crate) struct HighWatermark {
     unbounded: Vec<Implied>,
     /// The leader's last high watermark.
     reported: Option<Implied>,
@@ -43,7 +43,7 @@ impl HighWatermark {
         self.unbounded.push(Implied { end, index: now.index, kind: ACKNOWLEDGED, term: None });
     }
 
-    pub(in crate::lanes) fn check(&mut self, read: &LogRead, now: &mut Now) {
+    pub(crate) fn check(&mut self, read: &LogRead, now: &mut Now) {
         let (index, term) = (now.index, read.leader_epoch.map(|epoch| (read.broker, epoch)));
         let implied = |end, kind| Implied { end, index, kind, term };
         let mut served =

@@ -9,7 +9,10 @@
 mod cleanup;
 mod compaction;
 mod high_watermark;
+pub(crate) mod last_stable;
+pub(crate) mod lookups;
 mod producers;
+pub(crate) mod timestamps;
 mod unreplicated;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,16 +21,15 @@ use std::ops::Range;
 use history::lane::{Batch, LogRead, Outcome, ReadRecord, Reply, SentRecord, Write};
 
 use self::cleanup::RecordDeletions;
-pub(crate) use self::cleanup::Removal;
+pub use self::cleanup::Removal;
 use self::high_watermark::HighWatermark;
 pub(super) use self::producers::NextRead;
 use self::producers::ProducerState;
 use self::unreplicated::Unreplicated;
-use super::broken::{Detail, Fate, Now, Record, Subject};
-use super::cleanup_configs::{Cleanup, CleanupConfigs};
-use super::lookups;
-use super::register::Certainty;
-use super::rule::Rule;
+use super::rules::broken::{Detail, Fate, Now, Record, Subject};
+use super::rules::register::Certainty;
+use super::rules::rule::Rule;
+use super::topic::cleanup_configs::{Cleanup, CleanupConfigs};
 use super::transactions::{Transactions, TxnState};
 use crate::verdict::ledger::RecordState;
 
@@ -469,7 +471,9 @@ impl Log {
         }
         let known = self.committed.get(&offset);
         if let Some(known) = known.filter(|it| it.id != id && read.bounds.is_none()) {
-            let (subject, text) = (subject.since(written), text("is not the leader's"));
+            // Either record may be the one that a loss has left behind.
+            let subject = subject.since(written.min(known.confirmed));
+            let text = text("is not the leader's");
             return now.report_on(subject, Rule::DivergentFollower, Some(known.index), text);
         }
         self.commit((read.partition, offset), id, now);

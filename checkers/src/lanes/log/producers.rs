@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 use history::lane::{Batch, LogRead, Producer, ReadRecord, Write};
 
 use super::{Log, Sent, Topic};
-use crate::lanes::broken::{Now, Record, Subject};
-use crate::lanes::exemptions::{Cause, Exemption, UNCHECKED_RETRIES};
-use crate::lanes::rule::Rule;
+use crate::lanes::rules::broken::{Now, Record, Subject};
+use crate::lanes::rules::exemptions::{Cause, Exemption, UNCHECKED_RETRIES};
+use crate::lanes::rules::rule::Rule;
 use crate::model::permissions::Act;
 
 /// The newest acknowledged record of a producer.
@@ -37,12 +37,12 @@ impl LastWrite {
 /// A follower adopts its leader's log start offset with the records that it fetches, so the offset falls
 /// only when a replica restarts from a checkpoint. The segments that it deleted itself never return.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::lanes) struct NextRead {
-    pub(in crate::lanes) log_start: i64,
+pub(crate) struct NextRead {
+    pub(crate) log_start: i64,
     /// True if it reads the broker of the current event.
-    pub(in crate::lanes) is_same_broker: bool,
+    pub(crate) is_same_broker: bool,
     /// True if its broker may have restarted since the current event.
-    pub(in crate::lanes) has_restarted: bool,
+    pub(crate) has_restarted: bool,
 }
 
 impl NextRead {

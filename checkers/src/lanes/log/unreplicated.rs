@@ -11,8 +11,8 @@
 use history::lane::LogRead;
 
 use super::{Log, Topic};
-use crate::lanes::broken::{Detail, Leadership, Now, Record, Subject};
-use crate::lanes::rule::Rule;
+use crate::lanes::rules::broken::{Detail, Leadership, Now, Record, Subject};
+use crate::lanes::rules::rule::Rule;
 use crate::verdict::ledger::RecordState;
 
 #[derive(Clone, Copy, Debug)]
@@ -92,8 +92,9 @@ impl Log {
     fn leadership(&self, write: Unreplicated, read: &LogRead) -> Leadership {
         let index_of = |id| self.sent.get(&id).filter(|it| it.attempts == 1).map(|it| it.index);
         let earlier = read.records.iter().filter(|it| {
-            self.acknowledged.contains_key(&it.id)
-                && index_of(it.id).is_some_and(|index| index < write.index)
+            // Not its first attempt, which a broker can have rejected long before a retry succeeded.
+            let is_earlier = self.acknowledged.get(&it.id).is_some_and(|it| it.index < write.index);
+            is_earlier && index_of(it.id).is_some()
         });
         let min_epoch = earlier.map(|it| it.epoch).fold(write.min_epoch, i32::max);
         let replacement = read

@@ -6,11 +6,11 @@ use history::fault::Moment;
 use history::lane::ShareEvent;
 
 use super::partition::{Conflict, Isolation, Library, SharePartition, Terms};
-use crate::lanes::broken::{Broken, Now};
-use crate::lanes::conditions::Conditions;
 use crate::lanes::log::Log;
-use crate::lanes::metadata::Metadata;
-use crate::lanes::rule::Rule;
+use crate::lanes::rules::broken::{Broken, Now};
+use crate::lanes::rules::conditions::Conditions;
+use crate::lanes::rules::rule::Rule;
+use crate::lanes::topic::metadata::Metadata;
 use crate::lanes::transactions::Transactions;
 use crate::model::permissions::Act;
 use crate::verdict::gaps::GapOrigin;
@@ -46,11 +46,11 @@ impl Reset {
 }
 
 /// The other models of the lane.
-pub(in super::super) struct Surroundings<'a> {
-    pub(in super::super) metadata: &'a Metadata<'a>,
-    pub(in super::super) logs: &'a BTreeMap<i32, Log>,
-    pub(in super::super) transactions: &'a Transactions,
-    pub(in super::super) conditions: Conditions<'a>,
+pub(crate) struct Surroundings<'a> {
+    pub(crate) metadata: &'a Metadata<'a>,
+    pub(crate) logs: &'a BTreeMap<i32, Log>,
+    pub(crate) transactions: &'a Transactions,
+    pub(crate) conditions: Conditions<'a>,
 }
 
 #[derive(Default, PartialEq, Eq)]
@@ -63,7 +63,7 @@ enum Stage {
 }
 
 #[derive(Default)]
-pub(in super::super) struct ShareGroup<'a> {
+pub(crate) struct ShareGroup<'a> {
     stage: Stage,
     /// Every value that a config may have had. `None` is its default.
     configs: Vec<(&'a str, Option<&'a str>)>,
@@ -77,7 +77,7 @@ pub(in super::super) struct ShareGroup<'a> {
     /// The partition and index of each fetch that failed with `UNKNOWN_SERVER_ERROR`.
     internal_errors: Vec<(i32, u64)>,
     /// The first event.
-    pub(in super::super) started: Option<Moment>,
+    pub(crate) started: Option<Moment>,
     /// An overloaded host can cause a failover without any fault.
     may_have_failed_over: bool,
     last_reset: Option<Reset>,
@@ -100,12 +100,7 @@ fn suggests_failover(event: &ShareEvent) -> bool {
 }
 
 impl<'a> ShareGroup<'a> {
-    pub(in super::super) fn apply(
-        &mut self,
-        event: &'a ShareEvent,
-        lane: &Surroundings<'_>,
-        now: &mut Now,
-    ) {
+    pub(crate) fn apply(&mut self, event: &'a ShareEvent, lane: &Surroundings<'_>, now: &mut Now) {
         self.index = Some(now.index);
         self.started.get_or_insert(Moment { index: now.index, time_ns: now.time_ns });
         if lane.conditions.permits(Act::IgnoreConfig, now.time_ns, now.time_ns) {
@@ -236,20 +231,20 @@ impl<'a> ShareGroup<'a> {
     }
 
     /// Forgets the state of a deleted topic.
-    pub(in super::super) fn delete_topic(&mut self) {
+    pub(crate) fn delete_topic(&mut self) {
         self.partitions.clear();
     }
 
     /// Returns true if the current event is one of the share group's.
-    pub(in super::super) fn has_event(&self, now: &Now) -> bool {
+    pub(crate) fn has_event(&self, now: &Now) -> bool {
         self.index == Some(now.index)
     }
 
-    pub(in super::super) fn has_deleted_state(&self) -> bool {
+    pub(crate) fn has_deleted_state(&self) -> bool {
         self.last_reset == Some(Reset::StateDeleted)
     }
 
-    pub(in super::super) fn may_start_by_duration(&self) -> bool {
+    pub(crate) fn may_start_by_duration(&self) -> bool {
         let mut strategies = self.configs.iter().filter(|it| it.0 == "share.auto.offset.reset");
         strategies.any(|it| it.1.is_some_and(|value| value.starts_with("by_duration")))
     }
@@ -260,7 +255,7 @@ impl<'a> ShareGroup<'a> {
     }
 
     /// Returns true if a `read_committed` fetch failed in the broker while it may have held the record.
-    pub(in super::super) fn follows_filter_error(&self, broken: &Broken) -> bool {
+    pub(crate) fn follows_filter_error(&self, broken: &Broken) -> bool {
         let is_its = |&(partition, index): &(i32, u64)| {
             broken.partition.is_none_or(|it| it == partition) && broken.earlier < Some(index)
         };
@@ -269,7 +264,7 @@ impl<'a> ShareGroup<'a> {
 
     /// Returns true if no permission, reassignment or error suggests that a coordinator has moved
     /// since the group's first event, or the leader of `partition`, or else of any partition.
-    pub(in super::super) fn is_calm(
+    pub(crate) fn is_calm(
         &self,
         partition: Option<i32>,
         metadata: &Metadata<'_>,
@@ -283,12 +278,12 @@ impl<'a> ShareGroup<'a> {
     }
 
     /// Returns the context of the last reset.
-    pub(in super::super) fn last_reset(&self) -> Option<&'static str> {
+    pub(crate) fn last_reset(&self) -> Option<&'static str> {
         self.last_reset.map(Reset::context)
     }
 
     /// Returns the evidence that is missing.
-    pub(in super::super) fn gap(&self) -> Option<LaneGap> {
+    pub(crate) fn gap(&self) -> Option<LaneGap> {
         let (origin, reason) = match self.stage {
             Stage::Unsupported => (GapOrigin::Test, "the cluster has no share groups"),
             Stage::Started if !self.partitions.is_empty() => {

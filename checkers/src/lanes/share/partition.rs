@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use history::lane::{AckType, AcquiredRecord, ShareDelivery};
 
-use crate::lanes::broken::{Now, Subject};
-use crate::lanes::cleanup_configs::CleanupConfigs;
-use crate::lanes::conditions::Conditions;
 use crate::lanes::log::{Log, Origin, Topic};
-use crate::lanes::rule::Rule;
+use crate::lanes::rules::broken::{Now, Subject};
+use crate::lanes::rules::conditions::Conditions;
+use crate::lanes::rules::rule::Rule;
+use crate::lanes::topic::cleanup_configs::CleanupConfigs;
 use crate::lanes::transactions::{Transactions, TxnState};
 use crate::model::permissions::{Act, Size};
 

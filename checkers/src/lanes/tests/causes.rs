@@ -1,13 +1,14 @@
 //! Tests that the diagnosis and the signature of a lane's failure name the same cause.
 
+use diagnosis::{Cause, Options, diagnose, judge};
+
 use super::*;
-use crate::diagnosis::{Cause, diagnose};
 use crate::lanes::LaneSignature;
 
 /// Returns the signature and the cause of each diagnosis of a lane.
 fn causes(events: &Json) -> Vec<(String, Option<Cause>)> {
     let history = history(events);
-    let diagnoses = diagnose(&history, &crate::judge(&history, &crate::Options::default()));
+    let diagnoses = diagnose(&history, &judge(&history, &Options::default()));
     diagnoses.iter().filter_map(|it| Some((it.lane.clone()?.signature, it.known_cause()))).collect()
 }
 
@@ -77,8 +78,7 @@ fn undated_deletion_needs_the_power_loss_of_the_node_that_logged_it() {
         let deletion = with(undated("t-0", 0), "/node", node);
         let emptied = with(read(&[0]), "/log_start", 1);
         let events = json!([produce(1, at(0)), power_off("n1"), deletion, emptied]);
-        let lane = judge_lanes(&history_with_defaults(&defaults, &events)).remove(0);
-        assert_eq!(lane.failures[0].id(), expected);
+        assert_eq!(signatures(&history_with_defaults(&defaults, &events))[0], expected);
     }
 }
 
@@ -105,9 +105,9 @@ fn probes_explain_a_vanished_record_only_at_their_offset_in_its_compacted_topic(
     ] {
         let replaced = json!([produce(1, LOST), read(&[1]), produce(2, at(0)), read(&[2])]);
         let events = json!([configure("cleanup.policy", policy, DONE), probes, replaced]);
-        let failures = judge_lanes(&history(&events)).remove(0).failures;
-        let vanished = failures.iter().find(|it| it.signature.rule == Rule::VanishedRecord);
-        assert_eq!(vanished.unwrap().id(), format!("lane.vanished-record{context}"), "{probes}");
+        let failures = signatures(&history(&events));
+        let vanished = failures.iter().find(|it| it.starts_with("lane.vanished-record"));
+        assert_eq!(*vanished.unwrap(), format!("lane.vanished-record{context}"), "{probes}");
     }
 }
 

@@ -3,7 +3,7 @@
 use serde_json::{Value as Json, json};
 
 use super::{Case, DONE, LOST, case, commit, history, recreate, view, with, write};
-use super::{Rule, judge_lanes};
+use super::{Rule, judge_lanes, signatures};
 use crate::Validity;
 
 /// Timeouts that cannot have expired, and that may have.
@@ -176,8 +176,8 @@ fn lane_is_valid_only_after_its_group_has_settled() {
 fn signature_distinguishes_a_failed_first_join_from_a_later_one() {
     for (before, expected) in [(json!([]), "failed-first-join"), (group(), "static")] {
         let events = json!([before, beat("y", 0, error("UNKNOWN_SERVER_ERROR"))]);
-        let failure = judge_lanes(&history(&events)).remove(0).failures.remove(0);
-        assert_eq!(failure.signature.context.as_deref(), Some(expected));
+        let found = signatures(&history(&events));
+        assert_eq!(found[0].split('.').nth(2), Some(expected));
     }
 }
 
@@ -191,7 +191,7 @@ fn signature_names_a_topic_that_shrank_under_a_classic_member() {
         (grown, "failed-first-join"),
     ] {
         let events = json!([before, recreate(), beat("y", 0, error("UNKNOWN_SERVER_ERROR"))]);
-        let failure = judge_lanes(&history(&events)).remove(0).failures.remove(0);
-        assert_eq!(failure.signature.context.as_deref(), Some(expected));
+        let found = signatures(&history(&events));
+        assert_eq!(found[0].split('.').nth(2), Some(expected));
     }
 }

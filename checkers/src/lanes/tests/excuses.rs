@@ -129,3 +129,14 @@ fn gap_has_the_origin_that_the_lane_shows() {
         assert_eq!((gap.origin, gap.is_explained), (origin, is_explained), "{closing}");
     }
 }
+
+#[test]
+fn loss_of_a_record_excuses_a_replica_that_has_a_later_one_at_its_offset() {
+    for (node, expected) in [("n1", vec![]), ("n2", vec![Rule::DivergentFollower])] {
+        let on = json!({"power-on": {"id": 1, "phase": "done", "outcome": "healed"}});
+        let loss = json!([power_off(node), on, sleep(120), {"recovery": {}}]);
+        let later = with(produce(2, LOST), "/sent_ns", JUST_NOW);
+        let events = json!([produce(1, at(0)), loss, later, with(read(&[2]), "/bounds", ())]);
+        assert_eq!(rules(&events), expected, "{node}");
+    }
+}

@@ -131,7 +131,7 @@ fn retry_of_a_tombstone_or_its_value_can_supersede_it_only_beyond_the_read() {
 }
 
 fn verdict(events: &Json) -> Verdict {
-    crate::judging::judge(&history(events), &crate::Options::default())
+    crate::judge(&history(events), &crate::Options::default())
 }
 
 #[test]

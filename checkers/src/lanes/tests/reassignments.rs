@@ -23,8 +23,11 @@ fn dropped_replica_is_not_known_if_the_previous_reassignment_had_ended() {
     ] {
         let dropped = with(view(), "/topic/replicas/0", json!([2]));
         let events = json!([earlier, to(json!([2, 3])), "closing", dropped]);
-        let failure = judge_lanes(&history(&events)).remove(0).failures.remove(0);
-        assert_eq!(failure.id(), format!("lane.wrong-replicas.{context}"), "{earlier}");
+        assert_eq!(
+            signatures(&history(&events))[0],
+            format!("lane.wrong-replicas.{context}"),
+            "{earlier}"
+        );
     }
 }
 
@@ -33,6 +36,5 @@ fn end_of_a_replacing_reassignment_does_not_undo_its_harm() {
     let requests = [json!([1, 2]), json!([2, 3])].map(|it| reassign(0, &it, DONE));
     let dropped = with(view(), "/topic/replicas/0", json!([2]));
     let events = json!([requests, reassign(0, &Json::Null, NOT_IN_PROGRESS), "closing", dropped]);
-    let failure = judge_lanes(&history(&events)).remove(0).failures.remove(0);
-    assert_eq!(failure.id(), "lane.wrong-replicas.reassigned-again");
+    assert_eq!(signatures(&history(&events))[0], "lane.wrong-replicas.reassigned-again");
 }

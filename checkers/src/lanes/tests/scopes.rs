@@ -174,6 +174,12 @@ fn leader_only_cases() -> Vec<Case> {
             let last = with(in_epoch(1, &[2]), "/records/0/epoch", epoch);
             json!([leader_only(1, 0), leader_only(2, 0), last])
         }),
+        // A record shows the epoch of a later write only if it was appended before that.
+        case(Rule::LostRecord, (at(0), json!("NOT_ENOUGH_REPLICAS")), |first| {
+            let retry = if first == at(0) { json!([]) } else { produce(2, at(0)) };
+            let last = with(in_epoch(1, &[2, 0]), "/records/0/epoch", 1);
+            json!([produce(2, first), leader_only(1, 1), retry, last])
+        }),
         case(Rule::MisplacedRecord, (0, 1), |it| json!([leader_only(1, it), in_epoch(1, &[0, 1])])),
         // After its permitted loss, only another attempt can have appended it.
         case(Rule::MisplacedRecord, (json!([]), produce(1, LOST)), |it| {

@@ -221,7 +221,7 @@ fn signature_of_a_stuck_group_names_a_defect_only_with_its_trigger() {
         (deleted, Some("state-deleted")),
         (fenced, None),
     ] {
-        let lane = judge_lanes(&history(&json!([group(0), events, unmet]))).remove(0);
-        assert_eq!(lane.failures[0].signature.context.as_deref(), context, "{events}");
+        let found = signatures(&history(&json!([group(0), events, unmet])));
+        assert_eq!(found[0].split('.').nth(2), context, "{events}");
     }
 }

@@ -1,10 +1,9 @@
 //! Tests that a signature of a known issue needs evidence of its mechanism.
 
 use super::*;
-use crate::lanes::judgment::LaneFailure;
 
 fn ids(events: &Json) -> Vec<String> {
-    judge_lanes(&history(events))[0].failures.iter().map(LaneFailure::id).collect()
+    signatures(&history(events))
 }
 
 /// A late commit of the transaction before [`txn`].

@@ -191,8 +191,10 @@ fn diagnosis_of_a_loss_knows_the_config_of_its_lane() {
     for (value, cause) in [("true", "unclean-election"), ("false", "election.outside-isr")] {
         let config = configure("unclean.leader.election.enable", value, DONE);
         let history = history(&json!([on_two_replicas(), config, lost]));
-        let found =
-            crate::diagnosis::diagnose(&history, &judge(&history, &crate::Options::default()));
+        let found = diagnosis::diagnose(
+            &history,
+            &diagnosis::judge(&history, &diagnosis::Options::default()),
+        );
         assert_eq!(found[0].cause, cause);
     }
 }

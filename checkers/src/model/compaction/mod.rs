@@ -6,12 +6,12 @@
 //! | `sends.rs` | that table for the sends and polls of a partition |
 
 pub(crate) mod sends;
-pub(crate) mod table;
+pub mod table;
 
 use history::{At, CleanupConfig, CleanupValue, History, PartitionName, original_topic};
 
 /// Returns the lowest `delete.retention.ms` of `topic`, if the run enables compaction on it.
-pub(crate) fn tombstone_retention_ms(history: &History, topic: &str) -> Option<u64> {
+pub fn tombstone_retention_ms(history: &History, topic: &str) -> Option<u64> {
     let config = history.run_config.as_ref()?;
     let compacted = config.compacted_topics.iter().find(|(name, _)| refers_to(topic, name));
     compacted.map(|(_, ms)| *ms)
@@ -49,7 +49,7 @@ fn refers_to(name: &str, topic: &str) -> bool {
 
 /// Returns true if compaction may have rewritten batches of `partition`, as the brokers name it.
 /// Replicas compact independently, so their batches cannot then be compared.
-pub(crate) fn may_rewrite(history: &History, partition: &str) -> bool {
+pub fn may_rewrite(history: &History, partition: &str) -> bool {
     let Some(PartitionName { topic, index }) = PartitionName::parse(partition) else {
         return false;
     };

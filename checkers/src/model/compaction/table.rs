@@ -16,20 +16,20 @@ use std::collections::BTreeMap;
 
 /// One copy of a record. `T` is what the caller needs to cite it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Version<T> {
+pub struct Version<T> {
     /// Its offset, or the one that decides its order if that is unknown.
-    pub(crate) offset: i64,
+    pub offset: i64,
     /// True for a tombstone that is known to be committed at that offset.
-    pub(crate) is_deletion: bool,
+    pub is_deletion: bool,
     /// The earliest time at which it can supersede another version.
     since_ns: u64,
     /// The earliest time at which a later version can supersede it, or `u64::MAX`.
     pub(crate) superseded_ns: u64,
-    pub(crate) source: T,
+    pub source: T,
 }
 
 impl<T> Version<T> {
-    pub(crate) const fn new(offset: i64, is_deletion: bool, source: T) -> Self {
+    pub const fn new(offset: i64, is_deletion: bool, source: T) -> Self {
         Self { offset, is_deletion, since_ns: 0, superseded_ns: u64::MAX, source }
     }
 
@@ -37,37 +37,37 @@ impl<T> Version<T> {
         Self { since_ns, ..self }
     }
 
-    pub(crate) const fn is_latest(&self) -> bool {
+    pub const fn is_latest(&self) -> bool {
         self.superseded_ns == u64::MAX
     }
 }
 
 /// A position that a read reached. `R` is what the caller needs to cite it.
 #[derive(Clone, Copy)]
-pub(crate) struct Seen<K, R> {
+pub struct Seen<K, R> {
     pub(crate) offset: i64,
     /// The key of the committed record there, and whether that is a tombstone.
     pub(crate) record: Option<(K, bool)>,
     pub(crate) time_ns: u64,
-    pub(crate) source: R,
+    pub source: R,
 }
 
 impl<K, R> Seen<K, R> {
-    pub(crate) const fn new(offset: i64, record: Option<(K, bool)>, source: R) -> Self {
+    pub const fn new(offset: i64, record: Option<(K, bool)>, source: R) -> Self {
         Self { offset, record, time_ns: 0, source }
     }
 }
 
 /// A read that returned a value, and then skipped the tombstone that had deleted it.
-pub(crate) struct Revival<K, T, R> {
-    pub(crate) key: K,
-    pub(crate) tombstone: Version<T>,
-    pub(crate) value: Seen<K, R>,
+pub struct Revival<K, T, R> {
+    pub key: K,
+    pub tombstone: Version<T>,
+    pub value: Seen<K, R>,
     /// The first position after the tombstone.
     pub(crate) passed: Seen<K, R>,
 }
 
-pub(crate) struct KeyTable<K, T> {
+pub struct KeyTable<K, T> {
     /// Sorted by key and offset.
     versions: Vec<(K, Version<T>)>,
     /// The positions in `versions` of the deletions.
@@ -92,7 +92,7 @@ impl<K: Ord + Copy, T> FromIterator<(K, Version<T>)> for KeyTable<K, T> {
 }
 
 impl<K: Ord + Copy, T: Copy> KeyTable<K, T> {
-    pub(crate) fn versions(&self) -> impl Iterator<Item = (K, Version<T>)> {
+    pub fn versions(&self) -> impl Iterator<Item = (K, Version<T>)> {
         self.versions.iter().copied()
     }
 
@@ -111,7 +111,7 @@ impl<K: Ord + Copy, T: Copy> KeyTable<K, T> {
     }
 
     /// Folds `read`, and returns each deletion that it misses while it holds a value of that key.
-    pub(crate) fn revivals<R: Copy>(
+    pub fn revivals<R: Copy>(
         &self,
         read: impl IntoIterator<Item = Seen<K, R>>,
     ) -> Vec<Revival<K, T, R>> {

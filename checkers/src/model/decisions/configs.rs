@@ -10,14 +10,14 @@ use history::decision::{ConfigResource, MIN_ISR, PartitionState, UNCLEAN_ELECTIO
 use history::topic_of;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Configs {
+pub struct Configs {
     /// The lowest `min.insync.replicas`, capped at the number of replicas (R19).
-    pub(crate) lowest_min_isr: usize,
+    pub lowest_min_isr: usize,
     /// The highest, with the same cap.
-    pub(crate) highest_min_isr: usize,
+    pub highest_min_isr: usize,
     /// True if any node enables unclean elections for the topic.
-    pub(crate) allows_unclean: bool,
-    pub(crate) has_elr: bool,
+    pub allows_unclean: bool,
+    pub has_elr: bool,
 }
 
 /// The current configs of all resources.

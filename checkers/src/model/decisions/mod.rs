@@ -9,9 +9,9 @@
 //! elections of earlier rounds.
 
 mod configs;
-pub(crate) mod partition;
+pub mod partition;
 mod replay;
-pub(crate) mod state;
+pub mod state;
 
 use std::collections::BTreeMap;
 
@@ -82,7 +82,7 @@ impl Rest {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Decisions<'a> {
+pub struct Decisions<'a> {
     /// The incarnations of each partition, oldest first, by the brokers' name for it.
     partitions: BTreeMap<&'a str, Vec<PartitionRecord<'a>>>,
     pub(crate) departures: Vec<Departure<'a>>,
@@ -96,7 +96,7 @@ pub(crate) struct Decisions<'a> {
 }
 
 impl<'a> Decisions<'a> {
-    pub(crate) fn new(history: &'a History) -> Self {
+    pub fn new(history: &'a History) -> Self {
         let missing = |gap| Self { gap: Some(gap), ..Self::default() };
         let Some((first, rest)) = history.decisions.split_first() else {
             return missing(Gap::NotRecorded);
@@ -153,7 +153,7 @@ impl<'a> Decisions<'a> {
         Self { partitions, departures, registrations, activity, gap, known_until_ns }
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = &PartitionRecord<'a>> {
+    pub fn all(&self) -> impl Iterator<Item = &PartitionRecord<'a>> {
         self.partitions.values().flatten()
     }
 
@@ -166,7 +166,7 @@ impl<'a> Decisions<'a> {
 
     /// Returns the record of `partition`, as brokers name it. An empty `topic_id` matches only if the
     /// partition had a single incarnation.
-    pub(crate) fn of(&self, partition: &str, topic_id: &str) -> Option<&PartitionRecord<'a>> {
+    pub fn of(&self, partition: &str, topic_id: &str) -> Option<&PartitionRecord<'a>> {
         match self.partitions.get(partition)?.as_slice() {
             [only] if topic_id.is_empty() => Some(only),
             all => all.iter().find(|it| it.topic_id == topic_id),

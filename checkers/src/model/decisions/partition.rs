@@ -4,25 +4,25 @@ use super::state::{Bounds, Election, State};
 
 /// The decisions about one incarnation of a partition.
 #[derive(Debug, Default)]
-pub(crate) struct PartitionRecord<'a> {
+pub struct PartitionRecord<'a> {
     /// The partition, as brokers name it.
     pub(crate) name: &'a str,
     pub(crate) topic_id: &'a str,
     /// In the order of the log. The first is its creation, or its state when the history starts.
-    pub(crate) states: Vec<State<'a>>,
-    pub(crate) deleted: Option<Bounds>,
+    pub states: Vec<State<'a>>,
+    pub deleted: Option<Bounds>,
     /// True if `states` has every decision up to the deletion, or up to the end of the final reads.
     pub(crate) is_complete: bool,
     /// The last state is certain until this time.
-    pub(crate) known_until_ns: u64,
+    pub known_until_ns: u64,
 }
 
 /// An uninterrupted stay of a replica in the ISR, or in the ELR.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Membership<'s> {
+pub struct Membership<'s> {
     /// The state that added it.
-    pub(crate) joined: &'s State<'s>,
-    pub(crate) is_in_isr: bool,
+    pub joined: &'s State<'s>,
+    pub is_in_isr: bool,
     /// The earliest time at which it can have ended.
     pub(crate) until_ns: u64,
     /// The earliest time at which the replica can have been unassigned afterwards.
@@ -38,7 +38,7 @@ pub(crate) struct Members {
 
 impl<'a> PartitionRecord<'a> {
     /// Iterates over each state after the first, preceded by its predecessor.
-    pub(crate) fn transitions(&self) -> impl Iterator<Item = (&State<'a>, &State<'a>)> {
+    pub fn transitions(&self) -> impl Iterator<Item = (&State<'a>, &State<'a>)> {
         self.states.iter().zip(self.states.iter().skip(1))
     }
 
@@ -48,7 +48,7 @@ impl<'a> PartitionRecord<'a> {
 
     /// Returns the states that may have been current in the inclusive interval, or `None` if the
     /// record does not cover all of it.
-    pub(crate) fn during(&self, from_ns: u64, to_ns: u64) -> Option<&[State<'a>]> {
+    pub fn during(&self, from_ns: u64, to_ns: u64) -> Option<&[State<'a>]> {
         let first = self.states.partition_point(|it| it.at.latest_ns <= from_ns).checked_sub(1)?;
         let end = self.states.partition_point(|it| it.at.earliest_ns < to_ns).max(first + 1);
         (to_ns <= self.known_until_ns).then(|| &self.states[first..end])
@@ -70,7 +70,7 @@ impl<'a> PartitionRecord<'a> {
 
     /// Returns the memberships of the replica on `broker`, in order. Kafka leaves an unassigned replica
     /// in the ELR, but cannot elect it, so that is no membership.
-    pub(crate) fn memberships(&self, broker: i32) -> Vec<Membership<'_>> {
+    pub fn memberships(&self, broker: i32) -> Vec<Membership<'_>> {
         let (mut all, mut next) = (Vec::<Membership<'_>>::new(), None);
         let (mut until_ns, mut assigned_until_ns) = (self.known_until_ns, self.known_until_ns);
         for state in self.states.iter().rev() {

@@ -10,11 +10,11 @@ use super::configs::Configs;
 
 /// When a decision was committed. Both bounds increase in the order of the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Bounds {
+pub struct Bounds {
     /// The event that records it.
-    pub(crate) index: u64,
-    pub(crate) earliest_ns: u64,
-    pub(crate) latest_ns: u64,
+    pub index: u64,
+    pub earliest_ns: u64,
+    pub latest_ns: u64,
 }
 
 impl Bounds {
@@ -39,13 +39,13 @@ pub(crate) struct Batch {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct State<'a> {
-    pub(crate) at: Bounds,
+pub struct State<'a> {
+    pub at: Bounds,
     /// Equal to the previous value if only `configs` changed.
-    pub(crate) value: &'a PartitionState,
-    pub(crate) configs: Configs,
+    pub value: &'a PartitionState,
+    pub configs: Configs,
     /// The replicas whose brokers were unregistered, fenced or in controlled shutdown.
-    pub(crate) inactive: Vec<i32>,
+    pub inactive: Vec<i32>,
     /// The replicas whose brokers had reported a failed log directory since they registered.
     pub(crate) degraded: Vec<i32>,
     pub(crate) batch: Arc<Batch>,
@@ -53,7 +53,7 @@ pub(crate) struct State<'a> {
 
 /// Where the controller found a new leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ElectionKind {
+pub enum ElectionKind {
     Isr,
     Elr,
     /// The ISR and the ELR were empty, and the last leader returned. This needs no config (KIP-966).
@@ -65,16 +65,16 @@ pub(crate) enum ElectionKind {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Election<'s> {
+pub struct Election<'s> {
     pub(crate) leader: i32,
-    pub(crate) kind: ElectionKind,
+    pub kind: ElectionKind,
     /// The result, with its time, its leader epoch and the configs.
     pub(crate) state: &'s State<'s>,
 }
 
 impl<'s> Election<'s> {
     /// Returns the election that led from `before` to `state`, if there was one.
-    pub(crate) fn between(before: &PartitionState, state: &'s State<'s>) -> Option<Self> {
+    pub fn between(before: &PartitionState, state: &'s State<'s>) -> Option<Self> {
         let after = state.value;
         let is_assigned = |id: &i32| after.replicas.contains(id);
         let ends_move = before.is_reassigning() && !after.is_reassigning();
@@ -109,7 +109,7 @@ impl<'s> Election<'s> {
     }
 
     /// Returns true if the new leader was required to have every committed record.
-    pub(crate) const fn is_clean(&self) -> bool {
+    pub const fn is_clean(&self) -> bool {
         matches!(self.kind, ElectionKind::Isr | ElectionKind::Elr)
     }
 }

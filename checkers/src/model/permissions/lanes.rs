@@ -11,7 +11,7 @@
 //! | `change-log-dir` | a fault on disks or log directories | its nodes | 60 s after its heal |
 //! | `ignore-config` | an upgrade or a rollback | all | the end of the run |
 //!
-//! `lanes/excuses.rs` lists the rules that each can explain.
+//! `lanes/judge/excuses.rs` lists the rules that each can explain.
 
 use std::collections::BTreeSet;
 

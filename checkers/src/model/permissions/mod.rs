@@ -62,7 +62,7 @@ pub(crate) use skew::{Skew, due_ns};
 /// directory asynchronously, and then shuts down gracefully.
 const EXIT_GRACE_NS: u64 = 60_000_000_000;
 /// How long after its heal a fault can still break connections and move leaders.
-pub(crate) const SETTLE_NS: u64 = 10_000_000_000;
+pub const SETTLE_NS: u64 = 10_000_000_000;
 
 /// What a checker needs a permission for.
 #[derive(Clone, Copy, Debug)]
@@ -90,7 +90,7 @@ impl<'a> Subject<'a> {
 
 /// All permissions of a history.
 #[derive(Debug, Default)]
-pub(crate) struct Permissions<'a> {
+pub struct Permissions<'a> {
     /// The permissions that do not name replicas. Each list is sorted by start time.
     by_act: BTreeMap<Act, Vec<Arc<Permission>>>,
     /// The others, by the brokers' name of their partition.
@@ -104,7 +104,7 @@ pub(crate) struct Permissions<'a> {
 }
 
 impl<'a> Permissions<'a> {
-    pub(crate) fn new(
+    pub fn new(
         history: &'a History,
         decisions: &Decisions<'a>,
         logs: &[ReplicatedLog<'a>],

@@ -254,16 +254,16 @@ impl fmt::Display for Size {
 
 /// An [`Act`] that one cause allows. The field order is the order in which verdicts list them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Permission {
+pub struct Permission {
     /// Nanoseconds since the start of the run, inclusive.
     pub(crate) from_ns: u64,
     /// Inclusive. `u64::MAX` if the permission does not end.
     pub(crate) until_ns: u64,
     pub(crate) act: Act,
     /// A noun phrase, such as `the power-off fault` or `retention.ms=5000`.
-    pub(crate) cause: String,
+    pub cause: String,
     /// The index of the event that records the cause, if a single one does.
-    pub(crate) evidence: Option<u64>,
+    pub evidence: Option<u64>,
     pub(crate) scope: Scope,
     pub(crate) size: Size,
     /// Why the permission does not end. Set exactly if `until_ns` is `u64::MAX`.

@@ -42,7 +42,7 @@ impl<'a> Move<'a> {
 /// The replicas of a partition during an interval.
 pub(crate) struct Replicas<'a> {
     /// The nodes that may have been assigned at some time.
-    pub(crate) nodes: Nodes<'a>,
+    pub nodes: Nodes<'a>,
     /// The lowest replication factor.
     pub(crate) min_count: usize,
 }

@@ -18,7 +18,7 @@ pub(crate) const NO_TOPIC_ID: &str = "00000000-0000-0000-0000-000000000000";
 
 /// The facts that hold for every incarnation of a lane's topic.
 #[derive(Debug, Default)]
-pub(crate) struct LaneTopic<'a> {
+pub struct LaneTopic<'a> {
     creations: Vec<&'a NewTopic>,
     defaults: Vec<&'a Configs>,
     /// Each requested set of overrides, and each single one.
@@ -48,7 +48,7 @@ impl<'a> LaneTopic<'a> {
         values.map(|it| it.and_then(|it| it.parse().ok()).unwrap_or(1)).min().unwrap_or(1)
     }
 
-    pub(crate) fn may_enable_unclean_elections(&self) -> bool {
+    pub fn may_enable_unclean_elections(&self) -> bool {
         self.values(UNCLEAN).contains(&Some("true"))
     }
 
@@ -74,8 +74,8 @@ impl<'a> LaneTopic<'a> {
 
 /// One incarnation of a partition of a lane.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LanePartition<'a> {
-    pub(crate) topic: Arc<LaneTopic<'a>>,
+pub struct LanePartition<'a> {
+    pub topic: Arc<LaneTopic<'a>>,
     pub(crate) number: i32,
     pub(crate) topic_id: &'a str,
     /// Its Produce requests and its reads in this run.

@@ -31,14 +31,14 @@ const MAX_EXCLUDED_TERMS: usize = 64;
 
 /// A leader epoch, or a range of epochs that no sample shows.
 #[derive(Debug, Default)]
-pub(crate) struct Term<'a> {
+pub struct Term<'a> {
     /// The nodes that were seen to lead it. A correct cluster has at most one.
-    pub(crate) leaders: BTreeSet<&'a str>,
+    pub leaders: BTreeSet<&'a str>,
     followers: BTreeSet<&'a str>,
     /// When this epoch or a later one was first reported. `None` for the epochs after the last.
-    pub(crate) seen_ns: Option<u64>,
+    pub seen_ns: Option<u64>,
     /// A time at which no node had led it yet.
-    pub(crate) not_before_ns: u64,
+    pub not_before_ns: u64,
     /// A time at which it had not committed anything yet. At least `not_before_ns`.
     idle_until_ns: u64,
     /// The nodes that may have led it, each with a time at which it had not. Empty if unknown.
@@ -84,8 +84,8 @@ impl Progress {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Leadership<'a> {
-    pub(crate) terms: BTreeMap<i32, Term<'a>>,
+pub struct Leadership<'a> {
+    pub terms: BTreeMap<i32, Term<'a>>,
     by_node: BTreeMap<&'a str, Progress>,
     /// From the leader lookups to which every broker responded.
     of_cluster: Progress,
@@ -171,12 +171,7 @@ impl<'a> Leadership<'a> {
     }
 
     /// Like [`Self::latest_at`], for a record that was sent at `sent_ns` or later.
-    pub(crate) fn latest_since(
-        &self,
-        downtime: &Downtime<'_>,
-        sent_ns: u64,
-        time_ns: u64,
-    ) -> Option<i32> {
+    pub fn latest_since(&self, downtime: &Downtime<'_>, sent_ns: u64, time_ns: u64) -> Option<i32> {
         let latest = self.latest_at(time_ns);
         let terms = self.terms.range(..=latest.unwrap_or(i32::MAX)).rev();
         let found =
@@ -186,7 +181,7 @@ impl<'a> Leadership<'a> {
 
     /// Returns the latest epoch that can have committed a record by `time_ns`, if the samples bound
     /// it.
-    pub(crate) fn latest_at(&self, time_ns: u64) -> Option<i32> {
+    pub fn latest_at(&self, time_ns: u64) -> Option<i32> {
         let ended = self.current_until.partition_point(|(_, until_ns)| *until_ns < time_ns);
         self.current_until.get(ended).map(|(epoch, _)| *epoch)
     }

@@ -28,7 +28,7 @@ use leadership::Leadership;
 use topic_ids::{TopicIds, attributable_probes};
 
 /// A message in a node's log can be recorded this long after the node wrote it.
-pub(crate) const MAX_LOG_DELAY_NS: u64 = 2_000_000_000;
+pub const MAX_LOG_DELAY_NS: u64 = 2_000_000_000;
 
 /// The response that a [`Sample`] comes from.
 #[derive(Clone, Copy, Debug)]
@@ -43,14 +43,14 @@ pub(crate) enum Response<'a> {
 
 /// The high watermark of one replica in one leader epoch.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Sample<'a> {
-    pub(crate) index: u64,
-    pub(crate) node: &'a str,
-    pub(crate) epoch: i32,
-    pub(crate) leads: bool,
-    pub(crate) requested_ns: u64,
-    pub(crate) received_ns: u64,
-    pub(crate) high_watermark: i64,
+pub struct Sample<'a> {
+    pub index: u64,
+    pub node: &'a str,
+    pub epoch: i32,
+    pub leads: bool,
+    pub requested_ns: u64,
+    pub received_ns: u64,
+    pub high_watermark: i64,
     pub(crate) response: Response<'a>,
 }
 
@@ -107,7 +107,7 @@ impl<'a> Sample<'a> {
         }
     }
 
-    pub(crate) const fn log_end(&self) -> Option<i64> {
+    pub const fn log_end(&self) -> Option<i64> {
         match self.response {
             Response::Probe(probe) => Some(probe.state.log_end),
             Response::Bounds(bounds) => bounds.log_end,
@@ -118,22 +118,22 @@ impl<'a> Sample<'a> {
 
 /// One incarnation of a partition.
 #[derive(Debug, Default)]
-pub(crate) struct ReplicatedLog<'a> {
+pub struct ReplicatedLog<'a> {
     /// The partition, as brokers name it.
-    pub(crate) name: &'a str,
+    pub name: &'a str,
     /// Empty if nothing shows it.
-    pub(crate) topic_id: &'a str,
+    pub topic_id: &'a str,
     /// Set if it belongs to a lane.
-    pub(crate) lane: Option<LanePartition<'a>>,
+    pub lane: Option<LanePartition<'a>>,
     /// The name under which client operations used this incarnation, if it is known.
-    pub(crate) client_name: Option<&'a str>,
+    pub client_name: Option<&'a str>,
     /// True if a later incarnation was observed.
-    pub(crate) is_replaced: bool,
+    pub is_replaced: bool,
     /// In history order.
-    pub(crate) samples: Vec<Sample<'a>>,
+    pub samples: Vec<Sample<'a>>,
     /// In history order.
-    pub(crate) probes: Vec<&'a Probe>,
-    pub(crate) leadership: Leadership<'a>,
+    pub probes: Vec<&'a Probe>,
+    pub leadership: Leadership<'a>,
     /// By leader epoch, the elections from outside the ISR and the ELR. `None` unless the controller's
     /// record of the partition is complete.
     pub(crate) unclean_elections: Option<BTreeMap<i32, Bounds>>,
@@ -164,7 +164,7 @@ impl<'a> ReplicatedLog<'a> {
 }
 
 /// Returns the logs of all partitions that have a sample or belong to a lane, sorted by name.
-pub(crate) fn replicated_logs<'a>(
+pub fn replicated_logs<'a>(
     history: &'a History,
     decisions: &Decisions<'_>,
 ) -> Vec<ReplicatedLog<'a>> {

@@ -14,11 +14,11 @@ use history::{History, NameId, Probe};
 use crate::model::order::recorded_txn;
 use crate::model::survival::lost_records::LostRecord;
 
-pub(crate) const ACKS_ONE: &str = "acks=1";
+pub const ACKS_ONE: &str = "acks=1";
 pub(crate) const UNCLEAN_ELECTION: &str = "unclean leader election";
 
 /// The evidence about the lost records of one partition.
-pub(crate) struct ExpectedLosses<'a> {
+pub struct ExpectedLosses<'a> {
     history: &'a History,
     name: &'a str,
     /// The offsets of the divergent tails.
@@ -31,7 +31,7 @@ pub(crate) struct ExpectedLosses<'a> {
 }
 
 impl<'a> ExpectedLosses<'a> {
-    pub(crate) fn new(history: &'a History, partition: NameId) -> Self {
+    pub fn new(history: &'a History, partition: NameId) -> Self {
         let (name, log) = (history.key(partition), &history.logs[partition as usize]);
         let sent = log.sends.iter().filter_map(|sent| Some((sent.offset()?, sent.value)));
         let mut values = BTreeMap::new();
@@ -55,7 +55,7 @@ impl<'a> ExpectedLosses<'a> {
     }
 
     /// Returns the config under which Kafka does not guarantee that `record` survives a failover.
-    pub(crate) fn config_for(&self, record: &LostRecord) -> Option<&'static str> {
+    pub fn config_for(&self, record: &LostRecord) -> Option<&'static str> {
         let Self { history, name, .. } = *self;
         let send = history.op(record.send);
         let is_divergent = record.offset.is_some_and(|at| self.divergent.contains(&at));

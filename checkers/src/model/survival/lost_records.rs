@@ -20,7 +20,7 @@ pub struct LostRecord {
 }
 
 /// Returns the queue workload's records that count as `lost-write`, grouped by partition.
-pub(crate) fn lost_records(history: &History) -> Vec<LostRecord> {
+pub fn lost_records(history: &History) -> Vec<LostRecord> {
     let lost = Orders::new(history).map(|order| {
         let mut lost = Vec::new();
         if let Some(logs) = &history.source.info.client_logs {

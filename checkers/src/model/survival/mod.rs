@@ -22,7 +22,7 @@
 //! | `client_logs.rs` | a weaker rule for imports, which have no permissions or final reads |
 
 pub(crate) mod client_logs;
-pub(crate) mod expected_loss;
+pub mod expected_loss;
 pub(crate) mod lost_records;
 pub(crate) mod queue;
 

@@ -2,7 +2,7 @@ use history::History;
 use history::source::{Origin, SourceFile};
 use serde_json::{Value, json};
 
-use crate::diagnosis::fixture::Fixture;
+use crate::fixture::Fixture;
 use crate::{Verdict, judge};
 
 /// Returns a history whose event 2 is an offset fetch that failed with `error`.

@@ -4,7 +4,7 @@
 //! record. The edit applies where nothing earlier shows the record, and the probes before and after have
 //! one leader epoch. Each lane has its share of the sample.
 
-use checkers::judge;
+use diagnosis::judge;
 use history::lane::{LaneEvent, MIX, Outcome, Reply, Request, Write};
 use history::{History, Probe};
 use libtest_mimic::Failed;

@@ -48,7 +48,7 @@ pub(crate) fn mutate(text: &str, tally: &mut Tally) -> Result<(), Failed> {
     for event in &history.lanes {
         by_name.entry(&event.value.lane).or_default().push(event.clone());
     }
-    with_lane_checker(&history, |check| {
+    with_lane_checker(&history, diagnosis::lane_signature, |check| {
         let lanes: Vec<(Lane, LaneReport)> = by_name
             .into_values()
             .map(|events| (check(&events), Lane::new(events)))

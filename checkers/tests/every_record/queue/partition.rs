@@ -9,7 +9,8 @@ use std::fmt::Write as _;
 use std::ops::Range;
 use std::rc::Rc;
 
-use checkers::{Verdict, judge};
+use checkers::Verdict;
+use diagnosis::judge;
 use history::History;
 use serde_json::{Value as Json, json};
 

@@ -92,7 +92,7 @@ impl Script {
         let text: String = self.0.iter().map(|event| event.to_string() + "\n").collect();
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
         let options = checkers::Options { allow: &names, ..checkers::Options::default() };
-        checkers::judge(&History::read(text.as_bytes()).unwrap(), &options)
+        diagnosis::judge(&History::read(text.as_bytes()).unwrap(), &options)
     }
 
     fn verdict(&self) -> Verdict {
@@ -294,7 +294,7 @@ fn client_driver_must_work_to_the_end_for_a_valid_verdict() {
         let script = Script::default().observe("client", started).send(&[0, 1]).close().read(read);
         let script = end.into_iter().fold(script, |script, end| script.observe("client", end));
         let text: String = script.0.iter().map(|event| event.to_string() + "\n").collect();
-        checkers::judge(&History::read(text.as_bytes()).unwrap(), &checkers::Options::default())
+        diagnosis::judge(&History::read(text.as_bytes()).unwrap(), &checkers::Options::default())
     };
     let stopped = |successful: u64, without_offset: u64, records: u64| {
         Some(json!({

@@ -179,6 +179,10 @@ impl CachedFile {
         lock(&self.state).is_retired = true;
     }
 
+    pub(super) fn is_retired(&self) -> bool {
+        lock(&self.state).is_retired
+    }
+
     pub(super) fn metadata(&self) -> io::Result<Metadata> {
         self.get()?.metadata()
     }

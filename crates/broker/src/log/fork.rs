@@ -3,9 +3,6 @@
 //! A fork shares the original's open files, so the original can still read segments that the fork
 //! has deleted or replaced. A log may have only one fork that changes files at a time.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
 use crate::log::Log;
 
 impl Log {
@@ -32,13 +29,7 @@ impl Log {
         for (_, segment) in fork.segments.range(active..) {
             self.segments.insert(segment.clone());
         }
-        if !self.unsynced.is_empty() {
-            let files = |log: &Self| -> BTreeSet<_> {
-                log.segments.values().map(|segment| Arc::as_ptr(&segment.file)).collect()
-            };
-            let deleted = &files(fork) - &files(self);
-            self.unsynced.retain(|file| !deleted.contains(&Arc::as_ptr(file)));
-        }
+        self.unsynced.retain(|file| !file.is_retired());
         if fork.start > self.start {
             self.start = fork.start;
             self.epochs.truncate_from_start(fork.start);

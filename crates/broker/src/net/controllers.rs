@@ -7,11 +7,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use kafka_protocol::protocol::Request;
 use replication::types::NodeId;
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
-use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::net::connection::RequestError;
@@ -109,24 +109,20 @@ impl Controllers {
         })
     }
 
-    /// Returns true if too many voters other than `me` are down to form a quorum. Only a refused
-    /// connection counts as down; a timeout does not.
+    /// Returns true if too many voters other than `me` are [down](Self::down) to form a quorum.
     pub(crate) async fn are_gone(&self, me: NodeId) -> bool {
+        (self.voters.len() - self.down(me).await.len()) * 2 <= self.voters.len()
+    }
+
+    /// Returns the voters other than `me` that refuse a connection. A timeout does not count.
+    pub(crate) async fn down(&self, me: NodeId) -> Vec<NodeId> {
         let others = self.voters.iter().filter(|(id, _)| **id != me);
-        let mut statuses: JoinSet<bool> = others
-            .map(|(_, address)| {
-                let address = address.clone();
-                async move {
-                    let opened = timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await;
-                    matches!(opened, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
-                }
-            })
-            .collect();
-        let mut gone = 0;
-        while let Some(is_gone) = statuses.join_next().await {
-            gone += usize::from(is_gone.unwrap_or(false));
-        }
-        (self.voters.len() - gone) * 2 <= self.voters.len()
+        let probes = others.map(|(id, address)| async move {
+            let opened = timeout(PROBE_TIMEOUT, TcpStream::connect(address)).await;
+            matches!(opened, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
+                .then_some(*id)
+        });
+        join_all(probes).await.into_iter().flatten().collect()
     }
 
     /// Forwards a request unchanged and returns the encoded response body.
@@ -186,7 +182,7 @@ mod tests {
         let leadership = watch::channel(Leadership::default()).1;
         let controllers = Controllers::new(leadership, Arc::default(), BTreeMap::new());
         let slots = (0..MAX_CLIENT_REQUESTS).map(|_| controllers.client_slot(PROBE_TIMEOUT));
-        let slots = futures_util::future::join_all(slots).await;
+        let slots = join_all(slots).await;
         assert!(slots.iter().all(Result::is_ok));
         let request = Forwarded {
             key: 0,

@@ -203,6 +203,20 @@ impl NodeServices {
         let _ = result.await;
     }
 
+    /// Treats the voters that are down as [lost](Self::lost) whenever this node is elected. A broker
+    /// that died with the previous controller never had a connection to this one.
+    pub(crate) async fn notice_dead_voters(self: Arc<Self>) {
+        let (mut leadership, mut term) = (self.quorum.leadership(), 0);
+        while let Ok(elected) =
+            leadership.wait_for(|it| it.i_lead && it.term > term).await.map(|it| it.term)
+        {
+            term = elected;
+            for voter in self.controllers.down(self.config.node).await {
+                self.lost(voter).await;
+            }
+        }
+    }
+
     /// Returns this node's current metadata image.
     pub(crate) fn image(&self) -> Arc<Metadata> {
         Arc::clone(&self.state.borrow().state)

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
-use rig::run::store::write_json;
+use rig::store::write_json;
 use tracing::info;
 
 use super::result::Bisection;
@@ -18,7 +18,7 @@ use crate::result::bisection::{Search, Step, Trial};
 use crate::result::{Attempt, Finding, Rate, RunRecord, Target};
 use crate::runner::{Runner, cpus, default_jobs, expecting_job, repeat_on, strip};
 use crate::stored_file;
-use checkers::diagnosis::DefectId;
+use diagnosis::DefectId;
 
 const FILE: &str = "bisect.json";
 

@@ -2,22 +2,22 @@
 
 use std::path::Path;
 
-use rig::plan::client::{ClientChoice, JavaVersion};
-use rig::plan::patch::PlanPatch;
-use rig::plan::system::{SystemKind, parse_system};
+use rig::plan::load::client::{ClientChoice, JavaVersion};
+use rig::plan::nodes::system::{SystemKind, parse_system};
+use rig::plan::options::patch::PlanPatch;
 use rig::plan::{Expectation, Plan};
 use rig::process::exit::{Exit, Failure};
 use rig::process::quoting::sanitized;
-use rig::run::store::{self, RunDir};
 use rig::scenario::{self, Scenario};
+use rig::store::{self, RunDir};
 use rig::systems::SystemFlag;
 
-use crate::diagnosis::all_findings;
 use crate::findings::{FollowUp, Register, Tracked, digest, is_digest};
 use crate::known::releases_around;
 use crate::result::{LOST_WRITE, Rate, Target};
+use crate::run_findings::all_findings;
 use crate::track_record;
-use checkers::diagnosis::{DefectId, Identified};
+use diagnosis::{DefectId, Identified};
 
 #[derive(Debug)]
 enum Source {

@@ -6,7 +6,7 @@ use history::History;
 use report::figures::figures;
 use rig::plan::Plan;
 use rig::process::exit::Failure;
-use rig::run::store::RunDir;
+use rig::store::RunDir;
 
 use super::Sample;
 
@@ -46,7 +46,7 @@ pub fn sample(run: &RunDir) -> Result<Sample, Failure> {
     let history = History::read(file).map_err(|error| wrong(error.to_string()))?;
     let stored = run.read_verdict().map_err(|error| wrong(format!("{error:#}")))?;
     let verdict =
-        stored.unwrap_or_else(|| checkers::judge(&history, &checkers::Options::default()));
+        stored.unwrap_or_else(|| diagnosis::judge(&history, &checkers::Options::default()));
     let mut figures = figures(&history, &verdict, test.plan.warm_up_ms);
     let requested = test.plan.nemesis.faults.iter().chain(test.plan.nemesis.left_out.keys());
     let names = requested.map(ToString::to_string);

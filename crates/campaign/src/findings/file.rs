@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use nix::fcntl::{Flock, FlockArg};
 use rig::process::exit::Failure;
-use rig::run::store::write_json;
+use rig::store::write_json;
 
 use super::register::Register;
 use crate::migrate::FINDINGS;

@@ -7,7 +7,7 @@
 
 use std::path::Path;
 
-use checkers::diagnosis::DefectId;
+use diagnosis::DefectId;
 use rig::process::exit::Failure;
 
 use super::fingerprint::{Fingerprint, most_specific};

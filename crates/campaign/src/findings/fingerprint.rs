@@ -12,7 +12,7 @@
 //!
 //! A finding without a cause covers none with a cause. In a scenario without load, a violation of safety that
 //! names no mechanism covers only [the same records](Harm). Whatever a defect has reached needs no fingerprint, because it is
-//! [excused](checkers::diagnosis::excused) with that defect.
+//! [excused](diagnosis::excused) with that defect.
 //!
 //! A test case is the same only with the same broker configs.
 
@@ -22,7 +22,7 @@ use std::path::PathBuf;
 
 use checkers::Class;
 use checkers::counted;
-use checkers::diagnosis::{Cause, DefectId, Identified};
+use diagnosis::{Cause, DefectId, Identified};
 use serde::{Deserialize, Serialize};
 
 use crate::known::{Accepted, Issue, is_same_defect, names_mechanism};

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rig::run::build::Build;
+use rig::store::build::Build;
 use serde::{Deserialize, Serialize};
 
 use super::fingerprint::{Fingerprint, names_of};

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use checkers::diagnosis::{CRASH_PREFIX, Cause};
 use checkers::{clause_of, counted};
+use diagnosis::{CRASH_PREFIX, Cause};
 use report::document::Document;
 use report::plain_text::{sanitized, shell_path};
 use report::table::{Format, Table, Text};

@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use rig::process::exit::Failure;
-use rig::run::store::{self, RunDir};
+use rig::store::{self, RunDir};
 
 use super::follow_up::FollowUp;
 use super::life::Tracked;
 use super::register::{Register, is_digest};
-use crate::diagnosis::all_findings;
 use crate::result::{Finding, LOST_WRITE};
-use checkers::diagnosis::Identified;
+use crate::run_findings::all_findings;
+use diagnosis::Identified;
 
 /// The most severe violation that a finding has in a run.
 #[derive(Clone, Debug)]

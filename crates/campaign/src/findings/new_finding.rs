@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use checkers::Class;
-use checkers::diagnosis::{DefectId, Identified};
+use diagnosis::{DefectId, Identified};
 use report::plain_text::{sanitized, shell_path};
 use serde::Serialize;
 

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::Class;
 use checkers::LaneSignature;
-use checkers::diagnosis::{Identified, are_related};
 use cluster::no_such;
+use diagnosis::{Identified, are_related};
 use rand::RngExt as _;
 use rig::process::exit::Failure;
 use serde::{Deserialize, Serialize};

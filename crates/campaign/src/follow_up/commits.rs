@@ -13,8 +13,8 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use rig::process::interrupt::Interrupts;
 use rig::process::quoting::{sanitized, shell_path};
-use rig::run::build::Build;
-use rig::run::store::near;
+use rig::store::build::Build;
+use rig::store::near;
 use tokio::task::spawn_blocking;
 use tracing::info;
 

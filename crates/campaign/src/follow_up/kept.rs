@@ -14,8 +14,8 @@ use anyhow::Context as _;
 use nix::fcntl::{Flock, FlockArg};
 use rig::plan::ClusterPlan;
 use rig::process::exit::Failure;
-use rig::run::build::Build;
-use rig::run::store::write_json;
+use rig::store::build::Build;
+use rig::store::write_json;
 use serde::{Deserialize, Serialize};
 
 use super::systems::is_same_system;

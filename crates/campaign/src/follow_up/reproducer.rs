@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use checkers::diagnosis::Cause;
 use cluster::deadline::hard_limit;
+use diagnosis::Cause;
 use nemesis::Program;
-use rig::plan::durations::as_millis;
+use rig::plan::syntax::durations::as_millis;
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
 use rig::scenario::Scenario;

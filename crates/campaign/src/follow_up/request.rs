@@ -8,17 +8,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use checkers::diagnosis::{Cause, DefectId, Identified as _, diagnose, excused};
-use checkers::{Validity, diagnosed_violations};
-use rig::plan::system::SystemKind;
+use checkers::Validity;
+use diagnosis::diagnosed_violations;
+use diagnosis::{Cause, DefectId, Identified as _, diagnose, excused};
+use rig::plan::nodes::system::SystemKind;
 use rig::plan::{Expectation, Plan};
 use rig::process::console::print_notice;
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
 use rig::process::quoting::sanitized;
-use rig::run::build::Build;
-use rig::run::input::{Input, load};
-use rig::run::store::{self, RunDir, near, write_json};
+use rig::store::build::Build;
+use rig::store::input::{Input, load};
+use rig::store::{self, RunDir, near, write_json};
 use serde::Deserialize as _;
 
 use super::answers::{Answers, Facts};
@@ -28,12 +29,12 @@ use super::kept::KeptBuilds;
 use super::systems::{cluster_of, identify};
 use super::turn::{Owner, Turn, verified};
 use crate::bisect::{Subject, repeatable};
-use crate::diagnosis::all_findings;
 use crate::findings::{FollowUp, Located, Register, Stage, Tracked, Tried, Which, digest};
 use crate::known::{is_known_in_any_version, last_release_up_to, names_mechanism};
 use crate::migrate::FOLLOW_UP;
 use crate::result::bisection::{Conclusion, Step};
 use crate::result::{Finding, LOST_WRITE, Target, command_line};
+use crate::run_findings::all_findings;
 use crate::runner::write_file;
 use crate::stored_file;
 

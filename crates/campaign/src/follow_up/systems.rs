@@ -1,9 +1,9 @@
 //! Resolves the values of `--system` that have no test case, such as a baseline or a kept build.
 
 use rig::plan::ClusterPlan;
-use rig::plan::patch::options::ClusterOptions;
+use rig::plan::options::patch::options::ClusterOptions;
 use rig::process::exit::Failure;
-use rig::run::build::Build;
+use rig::store::build::Build;
 
 /// Installs and identifies the build that the `--system` value selects. Blocks the thread.
 pub(crate) fn identify(system: &str) -> Result<Build, Failure> {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
-use rig::run::build::Build;
+use rig::store::build::Build;
 use tokio::task::spawn_blocking;
 use tracing::info;
 

@@ -7,7 +7,7 @@ use checkers::Pairs;
 use checkers::{Class, Validity};
 use cluster::Crashed;
 use history::History;
-use rig::run::build::Build;
+use rig::store::build::Build;
 use serde::Serialize;
 
 use crate::code_coverage::Executed;

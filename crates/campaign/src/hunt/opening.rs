@@ -7,9 +7,9 @@
 use std::time::Duration;
 
 use rig::plan::Plan;
-use rig::plan::flag::GivenFlag;
-use rig::plan::patch::PlanPatch;
-use rig::plan::resolve::resolve;
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::options::resolve::resolve;
+use rig::plan::syntax::flag::GivenFlag;
 
 use crate::runner::Timeout;
 

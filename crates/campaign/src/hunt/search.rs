@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 use cluster::Crashed;
 use history::History;
-use rig::plan::client::ClientChoice;
-use rig::plan::durations::as_millis;
-use rig::plan::patch::PlanPatch;
-use rig::plan::resolve::resolve;
-use rig::plan::system::SystemKind;
+use rig::plan::load::client::ClientChoice;
+use rig::plan::nodes::system::SystemKind;
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::options::resolve::resolve;
+use rig::plan::syntax::durations::as_millis;
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
-use rig::run::store;
+use rig::store;
 use tokio::task::spawn_blocking;
 use tracing::info;
 

@@ -2,20 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use checkers::diagnosis::Cause;
-use checkers::diagnosis::Identified;
-use checkers::diagnosis::overview::{Candidate, Overview};
+use diagnosis::Cause;
+use diagnosis::Identified;
+use diagnosis::overview::{Candidate, Overview};
 use report::bundle::Defect;
 use report::explain::Diagnosis;
 use rig::process::exit::Failure;
-use rig::run::store::RunDir;
 use rig::scenario::{Scenario, find, track_record};
+use rig::store::RunDir;
 
 use super::file::{built_in, parse};
 use super::issue::Issue;
 use super::versions::numeric_version;
-use crate::diagnosis::all_findings;
 use crate::result::Finding;
+use crate::run_findings::all_findings;
 
 pub(super) fn kafka_issues() -> Result<Vec<Issue>, Failure> {
     let mut issues = parse(&built_in()?, &[])?;
@@ -45,7 +45,7 @@ pub fn candidates(overview: &Overview) -> Result<Vec<Candidate>, Failure> {
                     title: issue.title.clone(),
                     link: issue.link.clone(),
                     seen_in: String::from(issue.versions.clone()).trim_start_matches('=').into(),
-                    fixed: issue.fixed.clone(),
+                    fixed: issue.fixed.clone().map(String::from),
                 });
             }
         }
@@ -129,7 +129,7 @@ mod tests {
         let hanging = "transaction.missing-marker";
         assert_eq!([Some("2.8"), Some("3.6"), None].map(|it| count(hanging, it)), [1, 0, 0]);
         assert_eq!(count("unclean-election", Some("3.4.0")), 0);
-        let logged = checkers::diagnosis::overview::KNOWN_ERRORS.iter().map(|it| &it.1);
+        let logged = diagnosis::overview::KNOWN_ERRORS.iter().map(|it| &it.1);
         for bug in Cause::ALL.iter().flat_map(|it| it.spec().bugs).chain(logged) {
             assert!(issues.iter().any(|it| it.link.ends_with(bug)), "{bug}");
         }

@@ -7,10 +7,10 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use checkers::ANOMALIES;
-use checkers::diagnosis::{CRASH_PREFIX, DefectId};
 use cluster::{nearest, no_such};
-use rig::plan::cause_ids::{meant_cause, misspelled_cause};
-use rig::plan::system::SystemKind;
+use diagnosis::{CRASH_PREFIX, DefectId};
+use rig::plan::nodes::system::SystemKind;
+use rig::plan::syntax::cause_ids::{meant_cause, misspelled_cause};
 use rig::process::exit::Failure;
 use rig::process::text_file::written_text;
 use rig::process::toml_error;
@@ -19,8 +19,8 @@ use serde::Deserialize;
 use toml::Spanned;
 use workloads::lane_configs;
 
-use super::issue::Issue;
-use super::versions::{numeric_version, releases};
+use super::issue::{Issue, Trigger};
+use super::versions::{Fixes, Introduction};
 use crate::result::Release;
 
 /// The defects of Apache Kafka that have a signature.
@@ -175,6 +175,17 @@ pub(super) fn parse(text: &str, tested: &[Release]) -> Result<Vec<Issue>, Failur
     validated.collect()
 }
 
+fn trigger_problem(trigger: &Trigger) -> Option<String> {
+    let problem = match trigger {
+        Trigger::Config(name) if lane_configs().any(|it| it == name) => return None,
+        Trigger::Config(name) => no_such("topic config of lanes", name, lane_configs()),
+        Trigger::Unknown(text) => {
+            format!("expected \"config:NAME\" for a topic config, got `{text}`")
+        }
+    };
+    Some(format!("`avoid`: {problem}"))
+}
+
 fn problem(issue: &Issue, tested: &[Release]) -> Option<String> {
     let Issue { system, signature, anomaly, link, fixed, .. } = issue;
     if system.contains(':') {
@@ -187,31 +198,16 @@ fn problem(issue: &Issue, tested: &[Release]) -> Option<String> {
     if !is_defined && nearest(system, &systems).is_some() {
         return Some(no_such("system", system, systems));
     }
-    if let Some(fixed) = fixed.as_ref().filter(|text| releases(text).is_none()) {
-        return Some(format!(
-            "`fixed` must be one version per branch, such as \"3.9.2, 4.0.1\", got `{fixed}`"
-        ));
-    }
-    if let Some(first) = issue.introduced.as_ref().filter(|text| numeric_version(text).is_none()) {
-        return Some(format!("`introduced` must be one version, such as \"3.7.0\", got `{first}`"));
-    }
-
     if let Some(id) =
         issue.lanes.iter().find(|id| !matches!(id, DefectId::Lane(_)) || !id.is_specific())
     {
         return Some(format!("`lanes`: `{id}` is not the signature of a failed lane"));
     }
-    if let Some(trigger) = issue.avoid.iter().find(|it| Issue::config_of(it).is_none()) {
-        return Some(format!(
-            "`avoid`: expected \"config:NAME\" for a topic config, got `{trigger}`"
-        ));
-    }
-    let mut avoided = issue.avoid.iter().filter_map(|it| Issue::config_of(it));
-    if let Some(name) = avoided.find(|name| !lane_configs().any(|it| it == *name)) {
-        return Some(format!(
-            "`avoid`: {}",
-            no_such("topic config of lanes", name, lane_configs())
-        ));
+    let of_releases = fixed.iter().filter_map(Fixes::problem);
+    let of_releases = of_releases.chain(issue.introduced.iter().filter_map(Introduction::problem));
+    if let Some(problem) = of_releases.chain(issue.avoid.iter().filter_map(trigger_problem)).next()
+    {
+        return Some(problem);
     }
     if signature.is_empty() && !issue.lanes.is_empty() {
         return Some("an issue with `lanes` also needs a `signature`".to_owned());

@@ -2,7 +2,9 @@
 //!
 //! | file | purpose | pure |
 //! |---|---|---|
-//! | `issue.rs` | one known issue, and the findings that it matches | yes |
+//! | `issue.rs` | one known issue | yes |
+//! | `fit.rs` | the findings that it matches | yes |
+//! | `list.rs` | the known issues of a campaign, on each build | yes |
 //! | `accepted.rs` | the scope of an issue that is an accepted finding | yes |
 //! | `sameness.rs` | whether two runs have failed in the same way | yes |
 //! | `releases.rs` | the releases of Kafka | yes |
@@ -18,8 +20,10 @@ mod accepted;
 mod alias_tests;
 mod candidates;
 mod file;
+mod fit;
 mod issue;
 mod last_day;
+mod list;
 #[cfg(test)]
 mod matching_tests;
 #[cfg(test)]
@@ -40,9 +44,9 @@ pub use candidates::{candidates, defect_of};
 pub(crate) use file::{BUILT_IN_NAME, edit, names_mechanism, to_toml};
 pub use file::{built_in, load};
 pub(crate) use issue::Issue;
-pub use issue::KnownIssues;
 pub use last_day::DEFAULT_ACCEPTANCE;
 pub(crate) use last_day::LastDay;
+pub use list::KnownIssues;
 pub(crate) use notices::is_known_in_any_version;
 pub use notices::{notices, notices_of_run};
 pub use releases::last_release_up_to;

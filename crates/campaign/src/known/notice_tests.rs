@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use checkers::judge;
+use diagnosis::judge;
 use history::History;
-use rig::run::store::RunDir;
+use rig::store::RunDir;
 
 use super::planted_loss_tests::{Recording, recordings};
 use super::tests::known;

@@ -7,20 +7,21 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::LazyLock;
 
-use checkers::diagnosis::{DefectId, Diagnosis, Identified as _, diagnose, excused};
-use checkers::{Class, Validity, Verdict, diagnosed_violations, listed};
+use checkers::{Class, Validity, Verdict, listed};
+use diagnosis::diagnosed_violations;
+use diagnosis::{DefectId, Diagnosis, Identified as _, diagnose, excused};
 use history::History;
 use report::Notices;
 use rig::plan::{ClusterPlan, Plan};
 use rig::process::quoting::sanitized;
-use rig::run::store::RunDir;
+use rig::store::RunDir;
 use serde::Deserialize as _;
 
 use super::candidates::kafka_issues;
 use super::issue::Issue;
 use super::releases::release_before;
-use crate::diagnosis::{Crashes, read_history};
 use crate::result::{Finding, Release, Signature};
+use crate::run_findings::{Crashes, read_history};
 
 const MAX_NAMED_CAUSES: usize = 3;
 

@@ -13,8 +13,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use rig::plan::Plan;
-use rig::run::store::{RunDir, TestFile};
 use rig::scenario::find;
+use rig::store::{RunDir, TestFile};
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
@@ -214,7 +214,7 @@ impl Recording {
         let run = [RunDir::open(self.directory.path().to_owned())];
         fs::write(run[0].history(), &text).unwrap();
         run[0]
-            .write_verdict(&checkers::judge(
+            .write_verdict(&diagnosis::judge(
                 &history::History::read(text.as_bytes()).unwrap(),
                 &checkers::Options::default(),
             ))

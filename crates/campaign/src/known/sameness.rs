@@ -4,7 +4,7 @@
 //! of evidence. A violation without a cause equals only another without one. If no load makes the
 //! records depend on timing, the other run must also have harmed as many, in the same places.
 
-use checkers::diagnosis::{Cause, Identified, excused};
+use diagnosis::{Cause, Identified, excused};
 
 use super::file::names_mechanism;
 use crate::result::Finding;

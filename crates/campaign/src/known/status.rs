@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-use super::issue::{Issue, KnownIssues};
+use super::issue::Issue;
+use super::list::KnownIssues;
 use crate::result::{Assessment, Finding, Release};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -1,7 +1,7 @@
 use std::path::Path;
 
-use checkers::diagnosis::Cause;
 use checkers::{Class, GapOrigin, Validity};
+use diagnosis::Cause;
 use rig::scenario::{Expectation, find};
 
 use super::file::parse;
@@ -213,7 +213,7 @@ fn context_of_an_open_built_in_issue_is_a_mechanism() {
     let issues = known(&built_in().unwrap()).issues;
     let open = issues.iter().filter(|it| it.fixed.is_none()).flat_map(Issue::signatures);
     for signature in open.filter(|it| it.starts_with("lane.") && it.split('.').count() > 2) {
-        let id = checkers::diagnosis::DefectId::parse(signature);
+        let id = diagnosis::DefectId::parse(signature);
         assert!(id.is_lane_mechanism(), "{signature}");
     }
 }
@@ -319,7 +319,10 @@ fn every_track_record_bug_is_built_in_with_its_fixed_version() {
     for scenario in rig::scenario::track_record().unwrap() {
         let (id, bug) = (&scenario.source[0], scenario.bug.unwrap());
         let issue = issues.iter().find(|issue| issue.link.ends_with(id)).unwrap();
-        assert!(issue.fixed.as_ref().unwrap().split(", ").any(|it| it == bug.fixed), "{id}");
+        assert!(
+            issue.fixed.as_ref().unwrap().to_string().split(", ").any(|it| it == bug.fixed),
+            "{id}"
+        );
         assert!(issue.is_absent_from(&bug.fixed) && !issue.is_absent_from(&bug.affected), "{id}");
         assert!(issue.applies_to(&kafka(&bug.affected)), "{id}");
     }

@@ -4,24 +4,85 @@
 //! branch started after the fix, which holds from the first fixed release `X.Y.0` on. If no such release
 //! is listed, it holds for the branches after the last listed one.
 
+use std::fmt;
+
 use semver::{Version, VersionReq};
 use serde::{Deserialize, Serialize};
 
-/// Parses a list of releases that commas separate.
-pub(super) fn releases(text: &str) -> Option<Vec<Version>> {
-    text.split(',').map(|it| numeric_version(it.trim())).collect()
+/// The first release with a defect. A stored night may have any text here, which rules out nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub(crate) struct Introduction {
+    text: String,
+    release: Option<Version>,
 }
 
-/// Returns true if `version` precedes the release that `introduced` a defect, or has one of its fixes.
-pub(super) fn lacks_defect(introduced: Option<&str>, fixed: Option<&str>, version: &str) -> bool {
-    let Some(tested) = numeric_version(version) else { return false };
-    let (patched, branch) =
-        (fixed.and_then(releases).unwrap_or_default(), |it: &Version| (it.major, it.minor));
-    introduced.and_then(numeric_version).is_some_and(|it| tested < it)
-        || patched
-            .iter()
-            .any(|it| *it <= tested && (it.patch == 0 || branch(it) == branch(&tested)))
-        || patched.iter().max().is_some_and(|it| *it <= tested)
+impl Introduction {
+    pub(super) fn follows(&self, version: &Version) -> bool {
+        self.release.as_ref().is_some_and(|release| version < release)
+    }
+
+    pub(super) fn problem(&self) -> Option<String> {
+        let text = self.release.is_none().then_some(&self.text)?;
+        Some(format!("`introduced` must be one version, such as \"3.7.0\", got `{text}`"))
+    }
+}
+
+impl From<String> for Introduction {
+    fn from(text: String) -> Self {
+        Self { release: numeric_version(&text), text }
+    }
+}
+
+impl From<Introduction> for String {
+    fn from(introduction: Introduction) -> Self {
+        introduction.text
+    }
+}
+
+/// The first release with a fix on each branch. A file separates them by commas.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub(crate) struct Fixes {
+    text: String,
+    /// Empty if the text is no such list.
+    releases: Vec<Version>,
+}
+
+impl Fixes {
+    pub(super) fn are_in(&self, version: &Version) -> bool {
+        let branch = |it: &Version| (it.major, it.minor);
+        let is_inherited = |fix: &Version| fix.patch == 0 || branch(fix) == branch(version);
+        self.releases.iter().any(|fix| fix <= version && is_inherited(fix))
+            || self.releases.iter().max().is_some_and(|last| last <= version)
+    }
+
+    pub(super) fn problem(&self) -> Option<String> {
+        self.releases.is_empty().then(|| {
+            format!(
+                "`fixed` must be one version per branch, such as \"3.9.2, 4.0.1\", got `{self}`"
+            )
+        })
+    }
+}
+
+impl From<String> for Fixes {
+    fn from(text: String) -> Self {
+        let releases: Option<_> = text.split(',').map(|it| numeric_version(it.trim())).collect();
+        Self { text, releases: releases.unwrap_or_default() }
+    }
+}
+
+impl From<Fixes> for String {
+    fn from(fixes: Fixes) -> Self {
+        fixes.text
+    }
+}
+
+impl fmt::Display for Fixes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
 }
 
 /// A range of versions, such as `4.4`, `>=3.9, <4.5` or `*`.
@@ -75,7 +136,12 @@ mod tests {
 
     #[test]
     fn release_lacks_a_defect_only_before_it_or_with_the_fix_of_its_branch() {
-        let lacks = |version| lacks_defect(Some("3.7.0"), Some("3.9.1, 4.0.1"), version);
+        let introduction = Introduction::from("3.7.0".to_owned());
+        let fixes = Fixes::from("3.9.1, 4.0.1".to_owned());
+        let lacks = |version| {
+            numeric_version(version)
+                .is_some_and(|it| introduction.follows(&it) || fixes.are_in(&it))
+        };
         assert_eq!(["3.6.2", "3.9.1", "3.9.2", "4.0.1", "4.1.0"].map(lacks), [true; 5]);
         assert_eq!(["3.7.0", "3.8.1", "3.9.0", "4.0.0", "trunk"].map(lacks), [false; 5]);
     }

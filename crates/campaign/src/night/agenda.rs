@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use rig::plan::durations::as_millis;
+use rig::plan::syntax::durations::as_millis;
 
 use super::case::{Kind, TestCase};
 use super::entry::{Entry, Why};

@@ -2,8 +2,8 @@
 
 use nemesis::Needs;
 use rig::plan::ClusterPlan;
-use rig::plan::client::ClientChoice;
-use rig::plan::system::{BackendKind, SystemKind};
+use rig::plan::load::client::ClientChoice;
+use rig::plan::nodes::system::{BackendKind, SystemKind};
 use rig::systems::SystemFlag;
 use serde::{Deserialize, Serialize};
 

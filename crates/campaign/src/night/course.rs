@@ -7,7 +7,7 @@ use std::path::Path;
 
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
-use rig::run::store::near;
+use rig::store::near;
 
 use super::conclusion::settle;
 use super::entry::Entry;

@@ -8,7 +8,7 @@ use anyhow::Result;
 use checkers::Class;
 use report::figures::Figures;
 use rig::process::exit::Failure;
-use rig::run::store::write_json;
+use rig::store::write_json;
 use serde::{Deserialize, Serialize};
 
 use crate::directories::subdirectories;
@@ -286,7 +286,7 @@ impl Entry {
 
 #[cfg(test)]
 mod tests {
-    use checkers::diagnosis::{DefectId, Identified};
+    use diagnosis::{DefectId, Identified};
 
     use super::*;
     use crate::result::fixtures::rerun;

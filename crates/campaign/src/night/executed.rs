@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use cluster::kafka::CoverageAgent;
-use rig::plan::system::SystemKind;
+use rig::plan::nodes::system::SystemKind;
 
 use super::case::TestCase;
 use super::store::{Manifest, Store};

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use rig::plan::durations::as_millis;
+use rig::plan::syntax::durations::as_millis;
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use tracing::info;

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use rig::plan::durations::as_millis;
+use rig::plan::syntax::durations::as_millis;
 
 /// The time that the follow-up of a night has left.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -4,13 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use cluster::kafka::find_java;
-use rig::plan::client::ClientChoice;
-use rig::plan::patch::options::ClusterOptions;
-use rig::plan::system::BackendKind;
-use rig::plan::{ClusterPlan, Expectation, Plan, preflight};
+use rig::plan::load::client::ClientChoice;
+use rig::plan::nodes::preflight;
+use rig::plan::nodes::system::BackendKind;
+use rig::plan::options::patch::options::ClusterOptions;
+use rig::plan::{ClusterPlan, Expectation, Plan};
 use rig::process::exit::{Exit, Failure};
-use rig::run::build::Build;
-use rig::run::{client_driver, download, prepare};
+use rig::run::clients::client_driver;
+use rig::run::{download, prepare};
+use rig::store::build::Build;
 
 use super::case::{Kind, TestCase};
 use super::executed::{cover, is_covered_by_default};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use rig::process::exit::Failure;
-use rig::run::store::near;
+use rig::store::near;
 
 use super::entry::{Entry, entries};
 use super::executed;

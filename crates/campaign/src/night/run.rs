@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use checkers::Class;
 use report::figures::Figures;
-use rig::plan::durations::as_millis;
-use rig::plan::system::SystemKind;
+use rig::plan::nodes::system::SystemKind;
+use rig::plan::syntax::durations::as_millis;
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
-use rig::run::store;
+use rig::store;
 use tokio::task::spawn_blocking;
 use tracing::info;
 

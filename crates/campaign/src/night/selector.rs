@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cluster::no_such;
-use rig::plan::system::parse_system;
+use rig::plan::nodes::system::parse_system;
 use rig::process::exit::Failure;
 use serde::Deserialize;
 

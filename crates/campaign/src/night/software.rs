@@ -8,10 +8,10 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use rig::plan::flag::GivenFlag;
-use rig::plan::patch::PlanPatch;
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::syntax::flag::GivenFlag;
 use rig::process::exit::Failure;
-use rig::run::build::Build;
+use rig::store::build::Build;
 use serde::{Deserialize, Serialize};
 
 use crate::runner::JobTemplate;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use nix::fcntl::{Flock, FlockArg};
 use rig::process::exit::Failure;
-use rig::run::build::Build;
-use rig::run::store::{RunDir, write_json};
+use rig::store::build::Build;
+use rig::store::{RunDir, write_json};
 use serde::{Deserialize, Serialize};
 
 use super::case::TestCaseInfo;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use checkers::Pairs;
 use checkers::{Class, Validity};
-use rig::run::store::near;
+use rig::store::near;
 use serde::Serialize;
 
 use super::case::TestCaseInfo;

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
-use rig::run::build::Build;
+use rig::store::build::Build;
 
 use super::agenda::Planned;
 use super::case::{Kind, TestCase};

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use checkers::diagnosis::excused;
 use checkers::is_gray_box;
-use rig::plan::patch::PlanPatch;
-use rig::plan::patch::options::Config;
+use diagnosis::excused;
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::options::patch::options::Config;
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
-use rig::run::store;
 use rig::scenario::find;
+use rig::store;
 use serde::{Deserialize, Serialize};
 
 use super::case::Case;

@@ -19,8 +19,8 @@ pub fn catalog() -> impl Iterator<Item = Case> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use rig::plan::patch::PlanPatch;
-    use rig::plan::system::SystemKind;
+    use rig::plan::nodes::system::SystemKind;
+    use rig::plan::options::patch::PlanPatch;
     use rig::scenario::{Scenario, ours};
 
     use super::super::attempt::TestKind;

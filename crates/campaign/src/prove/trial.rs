@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use checkers::is_gray_box;
-use rig::plan::durations::as_millis;
-use rig::plan::patch::PlanPatch;
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::syntax::durations::as_millis;
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
-use rig::run::store::newest;
+use rig::store::newest;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::info;

@@ -8,18 +8,18 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use checkers::GapOrigin;
-use checkers::diagnosis::{DefectId, Identified};
+use diagnosis::{DefectId, Identified};
 use history::History;
 use rig::plan::Plan;
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
-use rig::run::store::{self, RunDir};
+use rig::store::{self, RunDir};
 use serde::{Deserialize, Serialize};
 use tracing::info;
 
 use super::observed::shows;
-use crate::diagnosis::all_findings;
 use crate::result::{Attempt, Outcome, RunRecord, Target, labels};
+use crate::run_findings::all_findings;
 use crate::runner::{Timeout, plan_job, repeat};
 
 /// Reproduction counts.

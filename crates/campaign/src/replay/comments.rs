@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cluster::relay::{ClientAction, Message, Side};
 use history::lane::{LanePlan, Step as LaneStep};
-use nemesis::steps::InterceptArgs;
+use nemesis::constructors::InterceptArgs;
 use nemesis::{Action, Condition, Start, Step};
 use nemesis::{FaultKind, FaultStep, Selector};
 

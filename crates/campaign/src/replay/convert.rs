@@ -1,8 +1,9 @@
 //! Converts a run's plan to a scenario.
 
 use nemesis::{Acks, Action, Program};
-use rig::plan::patch::LOAD_OPTIONS;
-use rig::plan::{Expectation, Plan, ScenarioPlan, system::SystemKind};
+use rig::plan::nodes::system::SystemKind;
+use rig::plan::options::patch::LOAD_OPTIONS;
+use rig::plan::{Expectation, Plan, ScenarioPlan};
 use rig::scenario::{LoadShape, Scenario};
 
 /// Builds a scenario from `program` and the options of `plan`, for any host and seed.
@@ -53,7 +54,7 @@ pub fn override_acks(program: &mut Program, plan: &Plan) {
 
 #[cfg(test)]
 mod tests {
-    use rig::plan::resolve::resolve;
+    use rig::plan::options::resolve::resolve;
 
     use super::super::fixtures::patch;
     use super::*;

@@ -10,7 +10,7 @@ use cluster::external::ExternalSystem;
 use history::History;
 use nemesis::Program;
 use rig::plan::Plan;
-use rig::plan::system::SystemKind;
+use rig::plan::nodes::system::SystemKind;
 use rig::run::REPLAYED_BROKER_CONFIGS;
 
 use super::aliases::{Names, renamed};

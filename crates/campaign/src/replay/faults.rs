@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster::network::Plane;
 use history::History;
 use history::fault::{Fault, FaultTargets, Link};
-use nemesis::steps::{self, ImpairArgs, InterceptClientsArgs, NodeFault, PartitionArgs};
+use nemesis::constructors::{self, ImpairArgs, InterceptClientsArgs, NodeFault, PartitionArgs};
 use nemesis::{Action, Step, script_of};
 use nemesis::{FaultKind, FaultStep, Selector};
 use rig::migrate::upgrade_steps;
@@ -71,21 +71,23 @@ pub(super) fn convert(fault: &Fault, aliases: &Aliases) -> Option<Vec<FaultStep>
     let targets = &fault.targets;
     let nodes = || aliases.all(fault.nodes());
     let steps = match FaultKind::try_from(fault.name.clone()).ok()? {
-        FaultKind::PARTITION => on_links(targets, aliases, steps::partition)?,
+        FaultKind::PARTITION => on_links(targets, aliases, constructors::partition)?,
         FaultKind::IMPAIR => {
             let impairment = targets.by.as_ref()?.parse().ok()?;
             on_links(targets, aliases, |from, to, PartitionArgs { is_one_way, .. }| {
-                steps::impair(from, to, ImpairArgs { is_one_way, impairment })
+                constructors::impair(from, to, ImpairArgs { is_one_way, impairment })
             })?
         }
         FaultKind::INTERCEPT_CLIENTS => {
             let rule = FaultStep::try_from(upgrade_steps(targets.messages.as_ref()?)).ok()?;
             let brokers = rule.who().flatten().filter(|it| **it != Selector::Clients);
             let brokers = aliases.all(brokers.map(Selector::to_string))?;
-            vec![steps::intercept_clients(brokers, *rule.args::<InterceptClientsArgs>()?)]
+            vec![constructors::intercept_clients(brokers, *rule.args::<InterceptClientsArgs>()?)]
         }
-        FaultKind::SLOW => vec![steps::throttle(nodes()?, targets.kbit_per_s?.try_into().ok()?)],
-        FaultKind::CLOCK => vec![steps::set_clock(nodes()?, targets.offset_ms?)],
+        FaultKind::SLOW => {
+            vec![constructors::throttle(nodes()?, targets.kbit_per_s?.try_into().ok()?)]
+        }
+        FaultKind::CLOCK => vec![constructors::set_clock(nodes()?, targets.offset_ms?)],
         kind => vec![node_fault(kind)?.on(nodes()?)],
     };
     steps.into_iter().map(|step| step.validated().ok()).collect()

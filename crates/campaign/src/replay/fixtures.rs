@@ -1,9 +1,9 @@
 //! Builders for the histories of unit tests.
 
-use checkers::diagnosis::Diagnosis;
 use clap::{Args, Command, FromArgMatches};
+use diagnosis::Diagnosis;
 use history::History;
-use rig::plan::patch::PlanPatch;
+use rig::plan::options::patch::PlanPatch;
 use rig::scenario::Scenario;
 use serde_json::{Value, json};
 

@@ -13,16 +13,16 @@
 //! - Anything else: repeat the shutdowns, crashes and fencings in the broker logs under load, at
 //!   most 10 s apart.
 
-use checkers::diagnosis::causes::{Cause, Outage, Replay};
-use checkers::diagnosis::{BrokerLogs, Diagnosis};
+use diagnosis::causes::{Cause, Outage, Replay};
+use diagnosis::{BrokerLogs, Diagnosis};
 use history::broker::BrokerChange;
 use history::{History, Key};
-use nemesis::steps::{self, NodeFault, PartitionArgs};
+use nemesis::constructors::{self, NodeFault, PartitionArgs};
 use nemesis::{Action, Condition, DEFAULT_TIMEOUT, OffsetKind, Program, Step};
 use nemesis::{FaultKind, Selector};
 use rig::plan::Plan;
-use rig::plan::patch::PlanPatch;
-use rig::plan::system::SystemKind;
+use rig::plan::nodes::system::SystemKind;
+use rig::plan::options::patch::PlanPatch;
 use rig::process::exit::Failure;
 
 use super::outages::outage_steps;
@@ -250,7 +250,7 @@ fn isolated_leader(plan: &Plan, partition: &Key) -> Vec<Step> {
     let others = vec![Selector::Followers(partition.clone()), Selector::Controllers];
     let args = PartitionArgs { is_one_way: false, listener: None };
     vec![
-        Action::FaultStep(steps::partition(named(&[LEADER]), others, args)).into(),
+        Action::FaultStep(constructors::partition(named(&[LEADER]), others, args)).into(),
         write_at_risk(plan, partition),
         Action::Await(Condition::LeaderIsNot(partition.clone(), named(&[LEADER])), DEFAULT_TIMEOUT)
             .into(),

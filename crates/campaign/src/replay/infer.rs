@@ -14,14 +14,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
-use checkers::diagnosis::causes::{Cause, Outage, Weakness};
-use checkers::diagnosis::{BrokerLogs, Diagnosis};
+use diagnosis::causes::{Cause, Outage, Weakness};
+use diagnosis::{BrokerLogs, Diagnosis};
 use history::broker::BrokerChange;
 use history::{Change, History};
 use history::{PartitionName, topic_of};
 use rig::plan::Plan;
-use rig::plan::durations::as_millis;
-use rig::plan::system::SystemKind;
+use rig::plan::nodes::system::SystemKind;
+use rig::plan::syntax::durations::as_millis;
 use serde::Serialize;
 use serde_json::json;
 use workloads::{ConsumerMode, QueuePlan};

@@ -1,8 +1,8 @@
 //! Chooses the built-in scenarios that `shrink` tries before any slice. They force the state in which a rule
 //! can break, which a recording may owe to a race or to a slow host.
 
-use checkers::diagnosis::Cause;
-use rig::plan::patch::PlanPatch;
+use diagnosis::Cause;
+use rig::plan::options::patch::PlanPatch;
 use rig::scenario::{Expectation, Scenario, ours};
 
 use super::reduce::{HOST_OPTIONS, TIMING_CONFIGS};
@@ -49,9 +49,9 @@ impl Recording<'_> {
 #[cfg(test)]
 mod tests {
     use checkers::Verdict;
-    use checkers::diagnosis::Diagnosis;
+    use diagnosis::Diagnosis;
     use history::History;
-    use rig::plan::resolve::resolve;
+    use rig::plan::options::resolve::resolve;
 
     use super::super::fixtures::patch;
     use super::*;

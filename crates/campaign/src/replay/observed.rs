@@ -1,7 +1,7 @@
 //! Decides whether a run entered an unhealthy state, from what the cluster and the clients reported.
 //! An injected fault alone never counts.
 
-use checkers::diagnosis::causes::Outage;
+use diagnosis::causes::Outage;
 use history::client_error::ErrorCode;
 use history::topic_of;
 use history::wait::{Expectation, PartitionState, WaitValue};

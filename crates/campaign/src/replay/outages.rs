@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use checkers::diagnosis::Diagnosis;
+use diagnosis::Diagnosis;
 use history::broker::{BrokerChange, BrokerEvent};
 use history::{At, History, Key};
-use nemesis::steps::NodeFault::{self, Kill, Pause, Stop};
+use nemesis::constructors::NodeFault::{self, Kill, Pause, Stop};
 use nemesis::{Action, Program};
 
 use super::aliases::Aliases;

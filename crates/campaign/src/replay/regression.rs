@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use checkers::clause_of;
-use checkers::diagnosis::{Cause, DefectId};
+use diagnosis::{Cause, DefectId};
 use nemesis::FaultKind;
 use nemesis::{Action, Condition, Start, Step};
 

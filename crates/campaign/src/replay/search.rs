@@ -17,7 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use checkers::counted;
-use checkers::diagnosis::DefectId;
+use diagnosis::DefectId;
 use history::lane::{LanePlan, Step as LaneStep};
 use nemesis::{Action, Program, Step};
 use rig::process::exit::Failure;

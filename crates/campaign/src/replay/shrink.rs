@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use checkers::Class;
 use checkers::FailedLaneCheck;
-use checkers::diagnosis::DefectId;
+use diagnosis::DefectId;
 use history::History;
 use nemesis::{Action, Program, Start};
-use rig::plan::patch::PlanPatch;
+use rig::plan::options::patch::PlanPatch;
 use rig::plan::{Expectation, Plan};
 use rig::process::exit::Failure;
-use rig::run::build::Build;
-use rig::run::store::{RunDir, write_json};
 use rig::scenario::Scenario;
+use rig::store::build::Build;
+use rig::store::{RunDir, write_json};
 use serde::{Deserialize, Serialize};
 use tracing::info;
 

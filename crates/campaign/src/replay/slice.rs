@@ -14,11 +14,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use checkers::diagnosis::{Fault, bears_on, probes_of};
 use cluster::relay::{ClientAction, Message, Side};
+use diagnosis::{Fault, bears_on, probes_of};
 use history::{History, Key, Probe};
 use nemesis::Selector;
-use nemesis::steps::{InterceptArgs, intercept};
+use nemesis::constructors::{InterceptArgs, intercept};
 use nemesis::{Action, Condition, DEFAULT_TIMEOUT, Program, Step};
 use rig::plan::Plan;
 use rig::scenario::{partitions_of, selectors_of};

@@ -4,16 +4,16 @@
 //! tiers, likeliest first. The search runs a tier's scenarios side by side.
 
 use checkers::Verdict;
-use checkers::diagnosis::DefectId;
-use checkers::diagnosis::{Cause, Diagnosis, FailedLane};
 use checkers::{Class, times_of};
 use cluster::NodeName;
 use cluster::relay::ClientAction;
+use diagnosis::DefectId;
+use diagnosis::{Cause, Diagnosis, FailedLane};
 use history::lane::{LanePlan, MIX};
 use history::topic_of;
 use history::{History, NodeEvent};
 use nemesis::Selector;
-use nemesis::steps::{InterceptArgs, NodeFault};
+use nemesis::constructors::{InterceptArgs, NodeFault};
 use nemesis::{Action, Condition, DEFAULT_TIMEOUT, OffsetKind, Program, Step};
 use rig::plan::Plan;
 use rig::scenario::Scenario;

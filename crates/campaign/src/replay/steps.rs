@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use history::Key;
 use nemesis::Selector;
-use nemesis::steps::NodeFault;
+use nemesis::constructors::NodeFault;
 use nemesis::{Acks, Action, Condition, DEFAULT_TIMEOUT, Step};
 use rig::plan::Plan;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
 
-use checkers::diagnosis::DefectId;
+use diagnosis::DefectId;
 
 use super::attempts::{Reproduction, Results, Tally};
 use crate::result::Target;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use checkers::diagnosis::DefectId;
+use diagnosis::DefectId;
 use rig::process::exit::Failure;
 use rig::scenario::Scenario;
 use serde::{Deserialize, Serialize};

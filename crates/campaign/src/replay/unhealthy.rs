@@ -6,17 +6,17 @@
 
 use std::time::Duration;
 
-use checkers::diagnosis::Diagnosis;
-use checkers::diagnosis::causes::Outage;
 use cluster::network::Plane;
 use cluster::relay::{ClientAction, ClientApi, Side};
+use diagnosis::Diagnosis;
+use diagnosis::causes::Outage;
 use history::broker::BrokerChange;
 use history::{History, Key};
 use nemesis::Selector;
-use nemesis::steps::{self, InterceptClientsArgs, NodeFault, PartitionArgs};
+use nemesis::constructors::{self, InterceptClientsArgs, NodeFault, PartitionArgs};
 use nemesis::{Action, Condition, Step};
 use rig::plan::Plan;
-use rig::plan::system::SystemKind;
+use rig::plan::nodes::system::SystemKind;
 
 use super::steps::{
     FOLLOWERS, LEADER, inject, leave_out_of_sync, min_isr, named, wait, write_at_risk,
@@ -144,7 +144,7 @@ impl Unhealthy {
             ],
             Self::StuckFollower => {
                 let args = PartitionArgs { is_one_way: false, listener: Some(Plane::Brokers) };
-                let block = Action::FaultStep(steps::partition(followers(1), leader, args));
+                let block = Action::FaultStep(constructors::partition(followers(1), leader, args));
                 vec![
                     with_names(vec![block.into(), write()]),
                     stays(Condition::IsrLacks(key(), followers(1))),
@@ -186,7 +186,7 @@ fn stays(condition: Condition) -> Vec<Step> {
 
 fn stalled_consumer(plan: &Plan, partition: &Key) -> Vec<Step> {
     let (action, side, api) = (ClientAction::Hold, Side::Requests, ClientApi::FETCH);
-    let hold = steps::intercept_clients(
+    let hold = constructors::intercept_clients(
         named(&[LEADER]),
         InterceptClientsArgs { action, side, api, skip: 0, limit: None },
     );

@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use maud::html;
 use report::page::url_path;
 use rig::process::exit::Failure;
-use rig::run::store::{self, RunDir, write_json};
+use rig::store::{self, RunDir, write_json};
 
 use super::content::Report;
 use super::finding_page::{FindingLinks, finding_body};

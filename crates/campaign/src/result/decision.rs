@@ -14,8 +14,8 @@
 
 use std::collections::BTreeMap;
 
-use checkers::diagnosis::excused;
 use checkers::{Class, Validity};
+use diagnosis::excused;
 use serde::{Deserialize, Serialize};
 
 use super::evidence::{Ending, Evidence, Execution, is_open};

@@ -1,7 +1,7 @@
 //! The defect to which a finding belongs. `checkers` names defects and attributes their symptoms.
 
 use checkers::Class;
-use checkers::diagnosis::{Attributed, DefectId, Identified};
+use diagnosis::{Attributed, DefectId, Identified};
 
 use super::finding::Finding;
 use super::harm::{Harm, LOST_WRITE};

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::diagnosis::Identified;
 use checkers::{Class, GapOrigin, Validity};
 use checkers::{LaneReport, Verdict};
+use diagnosis::Identified;
 use serde::{Deserialize, Serialize};
 
 use super::finding::{Finding, INCONCLUSIVE, LANES};
@@ -186,7 +186,7 @@ mod tests {
             "index": 0, "time": 0, "process": "observer", "type": "info", "f": "disk-unread",
             "value": { "key": "t-0", "reason": "end index 70" },
         });
-        let verdict = checkers::judge(
+        let verdict = diagnosis::judge(
             &history::History::read(format!("{event}\n").as_bytes()).unwrap(),
             &checkers::Options::default(),
         );

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use checkers::Class;
 use checkers::Verdict;
-use checkers::diagnosis::history_lines::cited_by_line;
-use checkers::diagnosis::{DefectId, Identified, Violation};
+use diagnosis::history_lines::cited_by_line;
+use diagnosis::{DefectId, Identified, Violation};
 use rig::plan::{ClusterPlan, Plan};
 use serde::{Deserialize, Serialize};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use checkers::diagnosis::{Identified, Violation};
 use checkers::{Verdict, counted, listed};
+use diagnosis::{Identified, Violation};
 use serde::{Deserialize, Serialize};
 
 use super::record_counts::RecordCounts;

@@ -3,8 +3,8 @@
 
 use std::fmt;
 
-use checkers::diagnosis::causes::{Outage, Replay};
-use checkers::diagnosis::{Cause, DefectId, Diagnosis, Identified};
+use diagnosis::causes::{Outage, Replay};
+use diagnosis::{Cause, DefectId, Diagnosis, Identified};
 
 use super::finding::Finding;
 

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use checkers::diagnosis::history_lines::cited_by_line;
 use checkers::{Class, GapOrigin, Validity};
 use checkers::{FailedLaneCheck, Pairs, Verdict};
+use diagnosis::history_lines::cited_by_line;
 use history::lane::{CriticalMoment, LaneEvent, LanePlan};
 use history::risky_state::RiskyState;
 use history::topic_of;
@@ -20,12 +20,12 @@ use nemesis::{Action, Aim, Condition, FaultClass, Site, least_tried};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use rig::plan::Plan;
-use rig::plan::rounds::{RoundFaults, RoundPlan, aims};
-use rig::plan::system::SystemKind;
+use rig::plan::nodes::system::SystemKind;
+use rig::plan::options::rounds::{RoundFaults, RoundPlan, aims};
 use rig::process::exit::Failure;
 use rig::run::Ended;
-use rig::run::shared_cluster::{Finished, SavedRun, SharedCluster};
-use rig::run::store::write_json;
+use rig::run::rounds::shared_cluster::{Finished, SavedRun, SharedCluster};
+use rig::store::write_json;
 use tracing::info;
 use workloads::rng::stream;
 use workloads::{

@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::time::Duration;
 
-use rig::run::store::{list, write_json};
+use rig::store::{list, write_json};
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use nemesis::Aim;
 use nemesis::Needs;
-use rig::plan::patch::PlanPatch;
-use rig::plan::rounds::{aims, draw_aimed_cluster, draw_cluster, unsupported};
-use rig::plan::system::SystemKind;
-use rig::plan::{ClusterPlan, preflight};
+use rig::plan::ClusterPlan;
+use rig::plan::nodes::preflight;
+use rig::plan::nodes::system::SystemKind;
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::options::rounds::{aims, draw_aimed_cluster, draw_cluster, unsupported};
 use rig::process::exit::Failure;
 use rig::run::download;
-use rig::run::store::newest;
+use rig::store::newest;
 use tracing::warn;
 
 use super::avoid::describe_avoided;

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rig::plan::Plan;
-use rig::plan::durations::as_millis;
+use rig::plan::syntax::durations::as_millis;
 use rig::process::exit::Failure;
-use rig::run::store::read_json;
+use rig::store::read_json;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

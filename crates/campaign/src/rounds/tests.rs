@@ -3,8 +3,8 @@ use std::time::Duration;
 
 use checkers::GapOrigin;
 use futures_util::FutureExt as _;
-use rig::plan::patch::PlanPatch;
-use rig::plan::rounds::aims;
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::options::rounds::aims;
 use serde_json::{Value, from_value, json};
 
 use super::claims::Claims;

@@ -92,9 +92,9 @@ impl Tried {
 
 #[cfg(test)]
 mod tests {
-    use rig::plan::flag::GivenFlag;
-    use rig::plan::patch::PlanPatch;
-    use rig::plan::rounds::draw_cluster;
+    use rig::plan::options::patch::PlanPatch;
+    use rig::plan::options::rounds::draw_cluster;
+    use rig::plan::syntax::flag::GivenFlag;
 
     use super::*;
 

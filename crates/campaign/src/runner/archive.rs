@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use nix::sys::statvfs::statvfs;
-use rig::run::store::near;
+use rig::store::near;
 use tokio::task::spawn_blocking;
 use tracing::warn;
 

@@ -4,15 +4,15 @@ use checkers::{CheckStatus, Validity};
 use checkers::{Pairs, Verdict};
 use rig::plan::ScenarioPlan;
 use rig::process::exit::Failure;
-use rig::run::store::RunDir;
 use rig::scenario::{self, Expectation};
+use rig::store::RunDir;
 
-use crate::diagnosis::{complete_undecided, diagnose, first_root_exception};
 use crate::known::KnownIssues;
 use crate::result::{
     Assessment, Execution, Finding, JudgedLanes, LANES, RecordCounts, Release, RiskyStateCounts,
     findings_of, is_open,
 };
+use crate::run_findings::{complete_undecided, diagnose, first_root_exception};
 
 /// The combined result of a job's runs. A scenario with variants has several.
 #[derive(Debug, Default)]
@@ -144,7 +144,7 @@ mod tests {
 
     use checkers::Anomaly;
     use rig::plan::Plan;
-    use rig::run::store::TestFile;
+    use rig::store::TestFile;
     use serde_json::{from_value, json};
 
     use super::*;

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::result::Finding;
-use checkers::diagnosis::Identified;
+use diagnosis::Identified;
 
 /// A logical time: the number of runs that had ended.
 pub(super) type Tick = u64;

@@ -8,13 +8,14 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use checkers::diagnosis::Identified;
-use checkers::{Class, GapOrigin, Options, Validity, judge};
+use checkers::{Class, GapOrigin, Options, Validity};
+use diagnosis::Identified;
+use diagnosis::judge;
 use history::History;
 use nix::sys::signal::Signal;
 use rig::process::exit::Exit;
-use rig::run::store::RunDir;
 use rig::scenario::Expectation;
+use rig::store::RunDir;
 use tracing::warn;
 
 use super::assess::Assessed;
@@ -148,7 +149,7 @@ mod tests {
     use std::fs;
 
     use rig::plan::Plan;
-    use rig::run::store::TestFile;
+    use rig::store::TestFile;
 
     use super::*;
     use crate::result::fixtures::{execution, record_of, violations, with_gap};

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use cluster::deadline::hard_limit;
 use rig::plan::Plan;
-use rig::plan::flag::GivenFlag;
-use rig::plan::patch::PlanPatch;
-use rig::plan::system::SystemKind;
+use rig::plan::nodes::system::SystemKind;
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::syntax::flag::GivenFlag;
 use rig::scenario::Scenario;
 
 /// The broker config that turns seeded bugs on.

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rig::plan::ClusterPlan;
-use rig::plan::client::ClientChoice;
-use rig::plan::patch::PlanPatch;
-use rig::run::client_driver;
+use rig::plan::load::client::ClientChoice;
+use rig::plan::options::patch::PlanPatch;
+use rig::run::clients::client_driver;
 
 /// The drivers that a campaign has tried to set up, each with its error if that failed.
 #[derive(Debug, Default)]

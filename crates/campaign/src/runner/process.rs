@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use rig::plan::secrets;
+use rig::plan::syntax::secrets;
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use rig::process::parent::PARENT;
-use rig::run::store;
+use rig::store;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::task::spawn_blocking;

@@ -14,9 +14,9 @@ use std::process::ExitStatus;
 use nix::sys::signal::Signal;
 use rig::plan::Plan;
 use rig::process::exit::Exit;
-use rig::run::judge::judge;
-use rig::run::store::{RunDir, TestFile, read_json};
+use rig::run::check::judge::judge;
 use rig::scenario::{Outcome, compare_run};
+use rig::store::{RunDir, TestFile, read_json};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -10,8 +10,8 @@ use tracing::info;
 
 pub use self::table::{Row, page, text};
 use rig::plan::Plan;
-use rig::plan::client::{ClientChoice, JavaVersion};
-use rig::plan::patch::PlanPatch;
+use rig::plan::load::client::{ClientChoice, JavaVersion};
+use rig::plan::options::patch::PlanPatch;
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
 use rig::scenario::{Bug, Expectation, Scenario};

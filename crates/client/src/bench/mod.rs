@@ -107,7 +107,7 @@ fn part_with<T: Send + 'static>(client: T) {
 }
 
 fn refused_settings(client: &'static str) -> impl Fn(rdkafka::error::KafkaError) -> BenchError {
-    move |reason| BenchError::Driver(ClientError::Settings { client, reason })
+    move |reason| BenchError::Driver(ClientError::Settings { client, reason: reason.to_string() })
 }
 
 /// Returns the error for a cancelled measurement.

@@ -55,7 +55,7 @@ pub(crate) enum Need {
     Seaweedfs,
     /// More than a minute, so that the test takes turns with the other long ones.
     Time,
-    /// One core, for a test that runs a few clusters at a time.
+    /// One core, for a test that runs a few clusters at a time, or one with a heavy load.
     OneCore,
     /// Two cores, for a test that runs many clusters at a time or is sensitive to load.
     TwoCores,
@@ -126,14 +126,14 @@ impl Need {
 
     /// Returns the load of a test with these needs.
     pub(super) fn load(needs: &[Self]) -> Load {
-        /// One cluster of the in-repo broker in a debug build.
-        const CLUSTER_PERCENT: usize = 33;
+        /// One cluster of the in-repo broker in a debug build, with the rig and its clients.
+        const CLUSTER_PERCENT: usize = 50;
         let percent = |need: &Self| match need {
             // Cold JVMs that share the host time out more writes than a short run can make up for.
             Self::TwoCores | Self::Kafka | Self::KafkaImage | Self::Kubernetes => 200,
             Self::Maven => 160,
-            Self::OneCore | Self::Chromium | Self::Seaweedfs => 100,
-            Self::Docker | Self::Python => 66,
+            Self::OneCore | Self::Chromium | Self::Python | Self::Seaweedfs => 100,
+            Self::Docker => 66,
             _ => CLUSTER_PERCENT,
         };
         Load {

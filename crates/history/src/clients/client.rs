@@ -1,4 +1,4 @@
-//! Observer events about the client driver of `--client`.
+//! Observer events about the processes that contain client libraries.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +15,15 @@ pub enum ClientValue {
     Failed { reason: String },
     /// The driver worked until the end of the run.
     Stopped(ClientCounts),
+}
+
+/// The value of a `client-crash` event: the process of the built-in library died. Its open operations
+/// end with the error `client-crashed`, and the run continues with new clients.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientCrashValue {
+    pub library: String,
+    /// The exit status of the process.
+    pub reason: String,
 }
 
 /// Totals of the driver's clients, which exclude the rig's closing writes and final reads.

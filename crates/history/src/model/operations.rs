@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
 use crate::clients::application::{ApplicationValue, Declaration};
-use crate::clients::client::ClientValue;
+use crate::clients::client::{ClientCrashValue, ClientValue};
 use crate::clients::client_error::ClientError;
 use crate::clients::commits::{At, CommitValue, CommittedUnreadValue, CommittedValue};
 use crate::clients::conformance::AttemptValue;
@@ -302,6 +302,8 @@ pub struct History {
     pub rig_failures: Vec<At<RigFailureValue>>,
     /// `client` events. Empty unless a client driver ran the workload.
     pub client: Vec<At<ClientValue>>,
+    /// `client-crash` events.
+    pub client_crashes: Vec<At<ClientCrashValue>>,
     /// `busy` events: CPU contention from other programs on the host.
     pub busy: Vec<At<BusyValue>>,
     /// Intervals in which the run was starved of CPU, in order.

@@ -124,6 +124,7 @@ pub(super) fn store(
         Event::Shortage(value) => push(&mut history.shortages, at, value),
         Event::RigFailure(value) => push(&mut history.rig_failures, at, value),
         Event::Client(value) => push(&mut history.client, at, value),
+        Event::ClientCrash(value) => push(&mut history.client_crashes, at, value),
         Event::Starved(value) => push(&mut history.starved, at, value),
         Event::Wait(value) => push(&mut history.waits, at, value),
         Event::Busy(value) => push(&mut history.busy, at, value),

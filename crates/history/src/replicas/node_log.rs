@@ -21,6 +21,8 @@ pub enum NodeEvent {
     IsrExpansion,
     /// The replica removed the records from `offset` on.
     Truncation,
+    /// The follower discarded its log, which ended before the leader's start at `offset`.
+    LogReset,
     /// The node created a metadata snapshot.
     Snapshot,
     /// The replica's high watermark decreased to `offset`.
@@ -67,6 +69,7 @@ impl NodeEvent {
                 | Self::IsrShrink
                 | Self::IsrExpansion
                 | Self::Truncation
+                | Self::LogReset
                 | Self::Snapshot
         )
     }

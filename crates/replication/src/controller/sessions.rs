@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::metadata::Image;
 use crate::types::{Millis, NodeId};
 
-/// Each broker's last contact time and metadata offset.
+/// Each broker's expiry time and metadata offset.
 #[derive(Clone, Debug, Default)]
 pub struct Sessions {
     session_ms: u64,
@@ -14,7 +14,8 @@ pub struct Sessions {
 
 #[derive(Clone, Copy, Debug)]
 struct Session {
-    last_contact: Millis,
+    /// The last time at which the session is live.
+    expires_at: Millis,
     metadata_offset: i64,
     /// The broker has contacted this controller and the connection is still open.
     is_connected: bool,
@@ -24,20 +25,22 @@ impl Sessions {
     /// Starts a new session for every unfenced broker, because a newly active controller does not
     /// know when the previous one last received heartbeats.
     pub fn begin(session_ms: u64, image: &Image, now: Millis) -> Self {
-        let fresh = Session { last_contact: now, metadata_offset: -1, is_connected: false };
+        let fresh =
+            Session { expires_at: now + session_ms, metadata_offset: -1, is_connected: false };
         let brokers = image.brokers().filter(|broker| !broker.fenced);
         Self { session_ms, brokers: brokers.map(|broker| (broker.id, fresh)).collect() }
     }
 
     /// Renews the session of `broker`.
     pub fn contact(&mut self, broker: NodeId, now: Millis) {
+        let expires_at = now + self.session_ms;
         self.brokers
             .entry(broker)
             .and_modify(|session| {
-                session.last_contact = session.last_contact.max(now);
+                session.expires_at = session.expires_at.max(expires_at);
                 session.is_connected = true;
             })
-            .or_insert(Session { last_contact: now, metadata_offset: -1, is_connected: true });
+            .or_insert(Session { expires_at, metadata_offset: -1, is_connected: true });
     }
 
     /// Records that `broker` has read the metadata log up to `offset`.
@@ -54,9 +57,7 @@ impl Sessions {
 
     /// Returns true if the broker has an unexpired session.
     pub(crate) fn is_live(&self, broker: NodeId, now: Millis) -> bool {
-        self.brokers
-            .get(&broker)
-            .is_some_and(|session| now.since(session.last_contact) <= self.session_ms)
+        self.brokers.get(&broker).is_some_and(|session| now <= session.expires_at)
     }
 
     pub(crate) fn is_connected(&self, broker: NodeId) -> bool {
@@ -67,9 +68,7 @@ impl Sessions {
     /// renewed.
     pub fn lost(&mut self, broker: NodeId, now: Millis, grace_ms: u64) {
         if let Some(session) = self.brokers.get_mut(&broker) {
-            let early = self.session_ms.saturating_sub(grace_ms);
-            let shortened = Millis(now.0.saturating_sub(early));
-            session.last_contact = session.last_contact.min(shortened);
+            session.expires_at = session.expires_at.min(now + grace_ms);
             session.is_connected = false;
         }
     }
@@ -84,8 +83,8 @@ impl Sessions {
         self.brokers
             .iter()
             .filter(|(id, _)| image.broker(**id).is_some_and(|broker| !broker.fenced))
-            .filter(|(_, session)| now.since(session.last_contact) > self.session_ms)
-            .min_by_key(|(id, session)| (session.last_contact, **id))
+            .filter(|(_, session)| now > session.expires_at)
+            .min_by_key(|(id, session)| (session.expires_at, **id))
             .map(|(id, _)| *id)
     }
 }
@@ -120,6 +119,14 @@ mod tests {
         // A disconnect never extends a session.
         sessions.lost(NodeId(2), Millis(1_099), 90);
         assert_eq!(sessions.stale(cluster.image(), Millis(1_101)), Some(NodeId(2)));
+    }
+
+    #[test]
+    fn disconnect_shortens_a_session_that_is_longer_than_the_uptime() {
+        let cluster = Cluster::of(1);
+        let mut sessions = Sessions::begin(9_000, cluster.image(), Millis(0));
+        sessions.lost(NodeId(1), Millis(500), 20);
+        assert_eq!(sessions.stale(cluster.image(), Millis(521)), Some(NodeId(1)));
     }
 
     #[test]

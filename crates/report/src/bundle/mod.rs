@@ -24,12 +24,12 @@ use std::fs;
 use std::path::Path;
 
 use rig::plan::Plan;
-use rig::plan::client::ClientChoice;
-use rig::plan::system::{SystemKind, system_text};
+use rig::plan::load::client::ClientChoice;
+use rig::plan::nodes::system::{SystemKind, system_text};
 use rig::process::exit::Failure;
-use rig::run::input::Input;
-use rig::run::store::TestFile;
 use rig::scenario::{Expectation, Scenario};
+use rig::store::TestFile;
+use rig::store::input::Input;
 
 pub use self::defect::Defect;
 use self::defect::Page;

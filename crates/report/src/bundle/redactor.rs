@@ -8,10 +8,11 @@ use std::cmp::Reverse;
 use std::path::Path;
 
 use cluster::security::{Secret, is_secret};
-use rig::plan::client::ClientChoice;
-use rig::plan::system::{SystemKind, system_text};
-use rig::plan::{Plan, is_portable_config, secrets};
-use rig::run::store::TestFile;
+use rig::plan::load::client::ClientChoice;
+use rig::plan::nodes::system::{SystemKind, system_text};
+use rig::plan::syntax::secrets;
+use rig::plan::{Plan, is_portable_config};
+use rig::store::TestFile;
 
 const HIDDEN: &str = "HIDDEN";
 const PATH: &str = "PATH";

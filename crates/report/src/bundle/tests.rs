@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 
 use rig::plan::ScenarioPlan;
-use rig::plan::patch::PlanPatch;
-use rig::run::store::RunDir;
+use rig::plan::options::patch::PlanPatch;
+use rig::store::RunDir;
 use serde_json::json;
 
 use super::*;
@@ -46,7 +46,7 @@ fn run_with_markers(root: &Path) -> Input {
     let mut fixture = Fixture::default();
     fixture.send(0, 10).fault("kill", "n1").heal().send(0, 11).read(&[11]);
     let history = fixture.history();
-    let verdict = checkers::judge(&history, &checkers::Options::default());
+    let verdict = diagnosis::judge(&history, &checkers::Options::default());
     Input { name: "run".into(), path: run.history(), history, verdict, run_dir: Some(run) }
 }
 

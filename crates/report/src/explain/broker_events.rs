@@ -1,6 +1,6 @@
 //! Describes imported broker events for a timeline.
 
-use checkers::diagnosis::{node_list, offset_range};
+use diagnosis::{node_list, offset_range};
 use history::BatchMark;
 use history::ClientSymptom;
 use history::broker::{BrokerChange as Change, Damage, Election};

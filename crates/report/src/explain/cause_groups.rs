@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
 
 use checkers::counted;
-use checkers::diagnosis::Diagnosis;
+use diagnosis::Diagnosis;
 
 /// The diagnoses of one cause, and those of its ancestors that the same elections explain.
 pub(crate) struct CauseGroup<'a> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use checkers::counted;
-use checkers::diagnosis::overview::{ClientFinding, Impact, Overview};
+use diagnosis::overview::{ClientFinding, Impact, Overview};
 use history::OtherMessage;
 
 use super::citation::place;

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use checkers::diagnosis::overview::{Examined, Impact, Missing, Overview};
-use checkers::diagnosis::{Condition, Period, Severity};
+use diagnosis::overview::{Examined, Impact, Missing, Overview};
+use diagnosis::{Condition, Period, Severity};
 use history::source::printable;
 
 use super::health::{self, counted, names};

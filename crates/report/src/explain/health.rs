@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::diagnosis::overview::{LogEntries, Overview, Unexplained};
-use checkers::diagnosis::{Condition, Period, Severity};
+use diagnosis::overview::{LogEntries, Overview, Unexplained};
+use diagnosis::{Condition, Period, Severity};
 
 use super::citation::{place, with_cause};
 use super::clients;

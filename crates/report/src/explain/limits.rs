@@ -1,6 +1,6 @@
 //! States what the files of an overview cannot show, as conditions, and only where one applies.
 
-use checkers::diagnosis::overview::{Impact, Overview};
+use diagnosis::overview::{Impact, Overview};
 
 pub(super) fn limits(overview: &Overview) -> Vec<String> {
     let has = |impact| overview.clients.iter().any(|it| it.impact == impact);

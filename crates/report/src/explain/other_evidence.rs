@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use checkers::diagnosis::facts::Statement;
-use checkers::diagnosis::{Diagnosis, node_list, offset_range};
+use diagnosis::facts::Statement;
+use diagnosis::{Diagnosis, node_list, offset_range};
 use history::{FetchValue, History, NodeEvent, NodeLogValue};
 
 use crate::offset_events::{client, label, log};

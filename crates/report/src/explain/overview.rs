@@ -3,14 +3,12 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use checkers::diagnosis::causes::Cause;
-use checkers::diagnosis::overview::{
-    Advice, AtRisk, Candidate, Examined, Overview, PartitionSummary,
-};
-use checkers::diagnosis::{
+use chrono::DateTime;
+use diagnosis::causes::Cause;
+use diagnosis::overview::{Advice, AtRisk, Candidate, Examined, Overview, PartitionSummary};
+use diagnosis::{
     Basis, Comparison, Condition, OpenTransaction, Period, Severity, duration, offset_range,
 };
-use chrono::DateTime;
 use history::source::printable;
 use serde::Serialize;
 

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use checkers::diagnosis::duration;
-use checkers::diagnosis::overview::{Overview, Repeating, Unexplained};
+use diagnosis::duration;
+use diagnosis::overview::{Overview, Repeating, Unexplained};
 use history::{LogLevel, Recurrence};
 
 use super::citation::{place, with_cause};

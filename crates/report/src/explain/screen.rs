@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use checkers::Validity;
-use checkers::diagnosis::Diagnosis;
-use checkers::diagnosis::anomaly_order::rank;
-use checkers::diagnosis::history_lines::cited_by_line;
 use checkers::{Verdict, clause_of};
+use diagnosis::Diagnosis;
+use diagnosis::anomaly_order::rank;
+use diagnosis::history_lines::cited_by_line;
 use history::head_if_longer;
 
 use super::Explanation;

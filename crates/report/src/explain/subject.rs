@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use checkers::Example;
-use checkers::diagnosis::causes::Cause;
-use checkers::diagnosis::transaction_log::samples;
-use checkers::diagnosis::{Diagnosis, probes_of};
 use checkers::{Verdict, is_of_commits};
+use diagnosis::causes::Cause;
+use diagnosis::transaction_log::samples;
+use diagnosis::{Diagnosis, probes_of};
 use history::{History, Sent};
 use serde::Serialize;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use checkers::diagnosis::history_lines::cited_by_line;
-use checkers::diagnosis::{Basis, Diagnosis};
 use chrono::DateTime;
+use diagnosis::history_lines::cited_by_line;
+use diagnosis::{Basis, Diagnosis};
 use history::source::printable;
 
 use super::Explanation;

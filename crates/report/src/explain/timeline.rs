@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use checkers::diagnosis::history_lines::source_of;
-use checkers::diagnosis::{Basis, Diagnosis, Fault, bears_on, events_of, probes_of};
 use checkers::{FaultWindow, times_of};
 use checkers::{Verdict, is_of_commits};
+use diagnosis::history_lines::source_of;
+use diagnosis::{Basis, Diagnosis, Fault, bears_on, events_of, probes_of};
 use history::decision::DecisionValue;
 use history::source::Origin;
 use history::{At, CommitPhase, Effect, History};
-use rig::run::input::Input;
-use rig::run::store::RunDir;
+use rig::store::RunDir;
+use rig::store::input::Input;
 use serde::Serialize;
 
 use super::decision_events::decision_events;

@@ -1,6 +1,6 @@
 //! Time series of a partition's last stable offset and transaction markers.
 
-use checkers::diagnosis::transaction_log::samples;
+use diagnosis::transaction_log::samples;
 use history::{History, TxnBatchKind};
 use serde::Serialize;
 

@@ -33,10 +33,10 @@ mod terms;
 use std::collections::{BTreeMap, BTreeSet};
 
 use application::{Application, application};
-use checkers::diagnosis::anomaly_order::rank;
-use checkers::diagnosis::history_lines::source_of;
 use checkers::{CheckReport, Example, SHORTAGE, SituationReport, Validity, times_of};
 use cluster::Syntax;
+use diagnosis::anomaly_order::rank;
+use diagnosis::history_lines::source_of;
 use episodes::{Episode, episodes};
 use history::combination::{FollowerState, PartitionEvent};
 use history::risky_state::RiskyState;
@@ -405,7 +405,7 @@ mod tests {
             "\n",
         );
         let history = history::History::read(text.as_bytes()).unwrap();
-        let verdict = checkers::judge(&history, &checkers::Options::default());
+        let verdict = diagnosis::judge(&history, &checkers::Options::default());
         let header = Header { title: "{{data}} <i>".to_owned(), ..Header::default() };
         let context = Context {
             history: &history,
@@ -422,7 +422,7 @@ mod tests {
 
     #[test]
     fn only_a_failure_outside_the_lanes_falls_back_to_the_most_affected_partition() {
-        use checkers::diagnosis::FailedLane;
+        use diagnosis::FailedLane;
         let charted = [Partition { key: "t-0".to_owned(), ..Partition::default() }];
         let lane = FailedLane { topic: "lane-a".into(), partition: None, signature: String::new() };
         let first = |lane| first_partition(&[Diagnosis { lane, ..Diagnosis::default() }], &charted);
@@ -446,7 +446,7 @@ mod tests {
     fn page_and_terminal_keep_an_index_that_a_reason_quotes() {
         let failed = serde_json::json!({ "key": "t-0", "reason": "end index 70" });
         let history = crate::fixture::Fixture::default().observe("disk-unread", failed).history();
-        let verdict = checkers::judge(&history, &checkers::Options::default());
+        let verdict = diagnosis::judge(&history, &checkers::Options::default());
         let context = Context {
             history: &history,
             verdict: &verdict,

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::diagnosis::{BrokerLogs, Diagnosis, Fault, faults};
+use diagnosis::{BrokerLogs, Diagnosis, Fault, faults};
 use history::broker::{BrokerChange, BrokerEvent};
 use history::{At, Effect, History, NameId, Outcome, Probe};
 use history::{PartitionName, topic_of};
@@ -346,7 +346,7 @@ mod tests {
 
     #[test]
     fn failure_of_a_lane_is_charted_only_by_a_partition_of_that_lane() {
-        use checkers::diagnosis::FailedLane;
+        use diagnosis::FailedLane;
         let charted = ["t-0", "lane-a-b-0", "lane-a-0", "lane-a-1"]
             .map(|it| Partition { key: it.to_owned(), ..Partition::default() });
         for (topic, partition, expected) in [

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use checkers::diagnosis::transaction_log::is_transaction;
+use diagnosis::transaction_log::is_transaction;
 use history::source::Origin;
 use history::{History, Outcome};
 use serde::Serialize;

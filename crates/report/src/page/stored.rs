@@ -4,13 +4,13 @@ use std::fs::{self, File};
 
 use checkers::Validity;
 use checkers::Verdict;
-use checkers::diagnosis::overview::Overview;
+use diagnosis::overview::Overview;
 use history::History;
 use rig::process::exit::Failure;
 use rig::process::parent::is_one_of_many;
-use rig::run::build::{Build, software_name};
-use rig::run::input::Input;
-use rig::run::store::{RunDir, TestFile, near};
+use rig::store::build::{Build, software_name};
+use rig::store::input::Input;
+use rig::store::{RunDir, TestFile, near};
 use tracing::warn;
 use workloads::Acks;
 

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use checkers::diagnosis::Cause;
-use checkers::diagnosis::anomaly_order::rank;
 use checkers::{Anomaly, Example, Validity};
 use checkers::{HOST_CHECKERS, Verdict};
+use diagnosis::Cause;
+use diagnosis::anomaly_order::rank;
 
 use super::rows::{list_row, row};
 use super::{example_line, headline, notice_lines};

@@ -10,7 +10,7 @@ const LINKS: &str = "n1->clients, clients->n1, n1->n2, n2->n1, n1->n3, n3->n1";
 /// Returns a valid verdict with ten faults of each of the first `kinds` kinds, and 200 stalled
 /// partitions.
 fn verdict(kinds: usize) -> Verdict {
-    let mut verdict = checkers::judge(
+    let mut verdict = diagnosis::judge(
         &Fixture::default().send(0, 10).read(&[10]).history(),
         &checkers::Options::default(),
     );

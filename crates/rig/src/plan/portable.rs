@@ -7,9 +7,9 @@
 use cluster::security::is_secret;
 
 use super::app::AppPlan;
-use super::client::ClientChoice;
-use super::features::UpgradePlan;
-use super::system::BackendKind;
+use super::load::client::ClientChoice;
+use super::nodes::features::UpgradePlan;
+use super::nodes::system::BackendKind;
 use super::{ClusterPlan, Plan};
 
 /// Parts of a config name that mark a credential, a local path, an address or code to load.

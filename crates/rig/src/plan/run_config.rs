@@ -174,7 +174,7 @@ mod tests {
             .system_config
             .insert("log.message.timestamp.type".into(), "LogAppendTime".into());
         assert_eq!(timestamp_type(&plan), Some(TimestampType::LogAppendTime));
-        plan.cluster.existing = Some(crate::plan::existing::ExistingPlan::default());
+        plan.cluster.existing = Some(crate::plan::nodes::existing::ExistingPlan::default());
         assert_eq!(timestamp_type(&plan), None);
         plan.topic_config.insert("message.timestamp.type".into(), "CreateTime".into());
         assert_eq!(timestamp_type(&plan), Some(TimestampType::CreateTime));

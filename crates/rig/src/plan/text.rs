@@ -133,7 +133,7 @@ fn seconds(time: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::patch::tests::plan;
+    use crate::plan::options::patch::tests::plan;
 
     #[test]
     fn printed_plan_shows_every_track_and_trigger() {

@@ -11,9 +11,11 @@ use workloads::QueuePlan;
 use workloads::registry::{REGISTRY, with_queue};
 
 use super::app::AppPlan;
-use super::client::ClientChoice;
-use super::config_validation::{check_step_config, check_system_settings, check_topic_settings};
-use super::system::BackendKind;
+use super::load::client::ClientChoice;
+use super::nodes::config_validation::{
+    check_step_config, check_system_settings, check_topic_settings,
+};
+use super::nodes::system::BackendKind;
 use super::{ClusterPlan, Plan};
 use crate::process::exit::Failure;
 use crate::systems::SystemFlag;

@@ -1,22 +1,22 @@
 //! The phases of a run.
 //!
-//! 1. Start the cluster, [adapt](super::discovery) the plan to its brokers, and start any
-//!    [application](super::application).
+//! 1. Start the cluster, [adapt](super::start::discovery) the plan to its brokers, and start any
+//!    [application](super::clients::application).
 //! 2. Run the plan's program: the clients, the faults and any upgrade. The first fault waits for
-//!    the clients' [progress](super::progress).
+//!    the clients' [progress](super::record::progress).
 //! 3. Heal all faults and wait for recovery. Complete the upgrade.
 //! 4. Apply `--final-restart` and `--final-election`, and wait for recovery after each. Every
-//!    recovery is [audited](super::hidden_losses). Wait for the application to finish.
+//!    recovery is [audited](super::finish::hidden_losses). Wait for the application to finish.
 //! 5. Let the workloads finish, restart nodes and resolve their pending writes.
 //! 6. Wait for open transactions to end, and send the closing transactions and writes.
 //! 7. Do the final reads. A client library other than the rig's own repeats the writes and the reads.
 //! 8. Stop the nodes and read their disks.
-//! 9. Destroy the cluster. Perform an application's [reference runs](super::reference).
+//! 9. Destroy the cluster. Perform an application's [reference runs](super::clients::reference).
 //! 10. Run the checkers on the stored history.
 //!
 //! A failure of the rig or its backend ends the run at once, with phases 9 and 10.
 //!
-//! On an existing cluster, phases 1, 8 and 9 are omitted. On a [shared](super::shared_cluster) one,
+//! On an existing cluster, phases 1, 8 and 9 are omitted. On a [shared](super::rounds::shared_cluster) one,
 //! later runs only create their topics in phase 1, phase 8 only pauses the nodes, and phase 9 follows
 //! the last run.
 
@@ -34,7 +34,7 @@ use cluster::compose::Project;
 use cluster::probe::CoordinatorKind;
 use history::{ObserverEvent, RigFailureValue};
 use history::{PromiseValue, Record};
-use nemesis::{ActiveFaults, NemesisRunner};
+use nemesis::{ActiveFaults, NemesisRunner, RunnerOptions};
 use nemesis::{Interpreter, Mode, Program, RemainingUpgrade};
 use serde_json::json;
 use tokio::sync::watch;
@@ -44,39 +44,39 @@ use workloads::registry::with_queue;
 use workloads::{Application, ClientSet};
 use workloads::{ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Workload};
 
-use super::application;
-use super::attachment::{Assignment, Attachment};
-use super::bring_up::{Prepared, Startup};
-use super::build::Build;
-use super::client_driver;
-use super::decisions::Decisions;
-use super::discovery::{self, Adapted};
-use super::early_checks;
-use super::feedback::Feedback;
-use super::hidden_losses::Audit;
-use super::hooks::HookSource;
-use super::host::Host;
-use super::judge::judge;
-use super::node_logs::NodeLogs;
-use super::observer::ProbeRequests;
-use super::progress::{MAX_DELAY_MS, Progress, first_step};
-use super::reactions::Reactions;
-use super::records::start_verifying;
-use super::recovery::Recovery;
-use super::reference;
-use super::reported_configs;
-use super::shortages;
+use super::check::early_checks;
+use super::check::judge::judge;
+use super::clients::application;
+use super::clients::client_driver;
+use super::clients::records::start_verifying;
+use super::clients::reference;
+use super::existing::attachment::{Assignment, Attachment};
+use super::existing::hooks::HookSource;
+use super::finish::hidden_losses::Audit;
+use super::finish::recovery::Recovery;
+use super::observe::decisions::Decisions;
+use super::observe::feedback::Feedback;
+use super::observe::node_logs::NodeLogs;
+use super::observe::observer::ProbeRequests;
+use super::observe::reactions::Reactions;
+use super::observe::reported_configs;
+use super::observe::shortages;
+use super::record::progress::{MAX_DELAY_MS, Progress, first_step};
+use super::record::recorder::Recorder;
+use super::start::bring_up::{Prepared, Startup};
+use super::start::discovery::{self, Adapted};
+use super::start::host::Host;
 use crate::plan::BUILD_KEY;
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
-use crate::plan::probing::ProbeEvents;
+use crate::plan::load::probing::ProbeEvents;
 use crate::plan::run_config::run_config;
 use crate::process::console::{Console, RUNNING, Watched};
 use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
-use crate::run::recorder::Recorder;
-use crate::run::store::{FileCallsSeen, RunDir, TestFile};
 use crate::scenario::Player;
+use crate::store::build::Build;
+use crate::store::{FileCallsSeen, RunDir, TestFile};
 
 /// The way in which a run ended.
 #[derive(Debug)]
@@ -433,16 +433,19 @@ impl Run<'_> {
         faults: Arc<ActiveFaults>,
     ) -> Result<NemesisRunner, Failure> {
         let plan = self.plan;
-        let mut runner = NemesisRunner::new(Arc::clone(cluster), self.recorder.clone(), faults);
-        if let Some(hooks) = &self.hooks {
-            runner.set_hooks(hooks.begin(self.stored, plan)?);
-        }
-        runner.set_zones(plan.cluster.zones());
-        runner.set_placement(plan.cluster.placement());
-        runner.set_recovery_timeout(Duration::from_millis(plan.recovery_limit_ms));
-        runner.set_coordinated_ids(CoordinatorKind::Group, plan.groups());
-        runner.set_coordinated_ids(CoordinatorKind::Transaction, plan.transactional_ids());
-        Ok(runner)
+        let options = RunnerOptions {
+            hooks: self.hooks.as_ref().map(|it| it.begin(self.stored, plan)).transpose()?,
+            zones: plan.cluster.zones(),
+            coordinated: [
+                (CoordinatorKind::Group, plan.groups()),
+                (CoordinatorKind::Transaction, plan.transactional_ids()),
+            ]
+            .into(),
+            placement: plan.cluster.placement(),
+            recovery_timeout: Duration::from_millis(plan.recovery_limit_ms),
+            step_timeout: None,
+        };
+        Ok(NemesisRunner::new(Arc::clone(cluster), self.recorder.clone(), faults, options))
     }
 
     async fn start_client_driver(&self) -> Result<Option<Arc<ClientDriver>>, Failure> {

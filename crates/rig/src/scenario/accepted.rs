@@ -11,8 +11,8 @@
 //!   fails several checks.
 
 use checkers::Class;
-use checkers::diagnosis::causes::family_of;
-use checkers::diagnosis::{DefectId, Identified, Violation, excused};
+use diagnosis::causes::family_of;
+use diagnosis::{DefectId, Identified, Violation, excused};
 
 use crate::plan::Expectation;
 

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use workloads::ConsumerMode;
 
 pub use crate::plan::Expectation;
-use crate::plan::features::Features;
-use crate::plan::patch::PlanPatch;
-use crate::plan::system::SystemKind;
+use crate::plan::nodes::features::Features;
+use crate::plan::nodes::system::SystemKind;
+use crate::plan::options::patch::PlanPatch;
 use crate::process::exit::Failure;
 
 static BUILT_IN: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/scenarios");

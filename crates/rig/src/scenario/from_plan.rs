@@ -5,7 +5,7 @@ use workloads::registry::TRANSACTIONAL;
 
 use super::file::{ClusterShape, LoadShape, Scenario, TopicShape};
 use super::plan::defaults;
-use crate::plan::patch::{PlanPatch, is_replaced_by_steps};
+use crate::plan::options::patch::{PlanPatch, is_replaced_by_steps};
 use crate::plan::{Expectation, Plan};
 use crate::process::exit::Failure;
 use crate::systems::SystemKind;
@@ -123,7 +123,7 @@ fn first_difference(left: &Json, right: &Json) -> Option<String> {
 mod tests {
     use super::super::file::ours;
     use super::*;
-    use crate::plan::patch::tests::{patch, plan};
+    use crate::plan::options::patch::tests::{patch, plan};
 
     fn assert_round_trip(plan: &Plan, name: &str) {
         let text = scenario_file(plan).unwrap_or_else(|error| panic!("{error}: {plan:?}"));

@@ -83,7 +83,7 @@ pub(super) fn to_toml(lanes: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::plan::patch::PlanPatch;
+    use crate::plan::options::patch::PlanPatch;
     use crate::scenario::Scenario;
 
     const LANE: &str = "[[lane]]\nname = 'a'\nphases = [[{ op = 'describe' }]]";

@@ -7,9 +7,9 @@ use nemesis::Program;
 
 use super::Scenario;
 use crate::plan::Plan;
-use crate::plan::patch::PlanPatch;
-use crate::plan::patch::tests::patch;
-use crate::plan::resolve::resolve;
+use crate::plan::options::patch::PlanPatch;
+use crate::plan::options::patch::tests::patch;
+use crate::plan::options::resolve::resolve;
 
 /// A value other than the default for each flag, with the flags that it needs.
 const SAMPLES: &str = "system=kafka backend=docker brokers=4 controllers=3 stock-timeouts stock-jvm \

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
 
-use checkers::diagnosed_violations;
-use checkers::diagnosis::Violation;
 use checkers::{Class, Validity};
 use checkers::{SCENARIO_STEPS, Verdict, counted};
+use diagnosis::Violation;
+use diagnosis::diagnosed_violations;
 use history::History;
 use serde::Serialize;
 
@@ -153,7 +153,7 @@ mod tests {
         let outcome = |step: FaultEvent| {
             let mut line = Vec::new();
             Event { index: 0, time_ns: 0, body: step.into() }.write_line(&mut line).unwrap();
-            let stored = serde_json::to_string(&checkers::judge(
+            let stored = serde_json::to_string(&diagnosis::judge(
                 &History::read(line.as_slice()).unwrap(),
                 &checkers::Options::default(),
             ));
@@ -174,7 +174,7 @@ mod tests {
     fn scenario_with_omitted_steps_is_incomplete_even_if_its_anomaly_occurred() {
         let omitted_steps = [("commit".to_owned(), "no API".to_owned())].into();
         let discovery = Some(DiscoveryValue { omitted_steps, ..DiscoveryValue::default() });
-        let checks = checkers::judge(
+        let checks = diagnosis::judge(
             &History { discovery, ..History::default() },
             &checkers::Options::default(),
         )

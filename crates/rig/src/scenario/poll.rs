@@ -15,7 +15,7 @@ use nemesis::{Condition, StepError};
 use tokio::time::sleep;
 
 use super::condition::{Backlog, ReplicaOffsets, Sample, closeness, mismatch};
-use crate::plan::probing::ProbeEvents;
+use crate::plan::load::probing::ProbeEvents;
 
 /// Poll interval.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);

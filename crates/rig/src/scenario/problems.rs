@@ -9,7 +9,7 @@ use nemesis::{Step, numbered_steps};
 use super::file::{Expectation, Scenario};
 use super::unknown_name::UnknownName;
 use super::validate;
-use crate::plan::system::{SystemKind, parse_system};
+use crate::plan::nodes::system::{SystemKind, parse_system};
 use crate::process::exit::Failure;
 use crate::process::toml_error;
 

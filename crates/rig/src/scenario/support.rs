@@ -143,7 +143,7 @@ fn capability(step: &Step) -> Option<Capability> {
 
 #[cfg(test)]
 mod tests {
-    use crate::plan::patch::PlanPatch;
+    use crate::plan::options::patch::PlanPatch;
     use crate::plan::run_config::{record_setup, run_config};
     use crate::scenario::{Expectation, find, plan_all};
 
@@ -183,7 +183,7 @@ mod tests {
         for system in ["highwater", "kafka:4.4.0"] {
             let [namespaces, docker] = ["namespaces", "docker"].map(|backend| {
                 let flags = format!("--system {system} --backend {backend} --seed 1");
-                plan_all(&scenarios, &crate::plan::patch::tests::patch(&flags)).unwrap()
+                plan_all(&scenarios, &crate::plan::options::patch::tests::patch(&flags)).unwrap()
             });
             assert_eq!(namespaces.len(), docker.len());
             for (one, other) in namespaces.iter().zip(&docker) {
@@ -208,8 +208,10 @@ mod tests {
             let manifest =
                 format!("program = 'sh'\nargs = ['{{{{properties}}}}']\nports = {ports}");
             std::fs::write(dir.path().join("system.toml"), manifest).unwrap();
-            let flags =
-                crate::plan::patch::tests::patch(&format!("--system {}", dir.path().display()));
+            let flags = crate::plan::options::patch::tests::patch(&format!(
+                "--system {}",
+                dir.path().display()
+            ));
             let runs = ["calm", "raised-min-isr", "acks-1-loss"].map(|name| {
                 let planned = plan_all(&find(&[name.to_owned()]).unwrap(), &flags).unwrap();
                 !matches!(planned[0].expected, Expectation::Unsupported(_))

@@ -10,7 +10,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::file::Scenario;
 use crate::plan::Expectation;
-use crate::plan::cause_ids::{cause_ids, meant_cause};
+use crate::plan::syntax::cause_ids::{cause_ids, meant_cause};
 
 #[derive(Clone, Copy, Debug)]
 enum Kind {

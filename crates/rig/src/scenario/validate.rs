@@ -16,8 +16,8 @@ use workloads::registry::TRANSACTIONAL;
 use super::file::Scenario;
 use super::unknown_name::UnknownName;
 use crate::plan::ClusterPlan;
-use crate::plan::config_validation::{check_step_config, check_topic_settings};
-use crate::plan::system::SystemKind;
+use crate::plan::nodes::config_validation::{check_step_config, check_topic_settings};
+use crate::plan::nodes::system::SystemKind;
 
 const MAX_PARTITIONS: u32 = 10_000;
 const MAX_RECORDS: usize = 1_000_000;

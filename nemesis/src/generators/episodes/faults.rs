@@ -7,16 +7,16 @@ use cluster::relay::{ClientAction, ErrorCode, Message, Side};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use crate::catalog::FaultKind;
-use crate::fault_step::FaultStep;
-use crate::partition::PartitionKind::{
+use crate::faults::FaultKind;
+use crate::nodes::partition::PartitionKind::{
     self, BrokerOnly, ClientsFromLeader, ControllerOnly, IsolateOne, LeaderFromControllers,
     LeaderFromFollowers, OneWay,
 };
+use crate::nodes::selector::Selector::{self, Clients, Controllers};
+use crate::program::constructors::NodeFault::{self, Kill, Pause, PowerOff, Stop};
+use crate::program::constructors::{self, ImpairArgs, InterceptArgs, PartitionArgs};
+use crate::program::fault_step::FaultStep;
 use crate::program::step::Action;
-use crate::selector::Selector::{self, Clients, Controllers};
-use crate::steps::NodeFault::{self, Kill, Pause, PowerOff, Stop};
-use crate::steps::{self, ImpairArgs, InterceptArgs, PartitionArgs};
 
 /// The shapes of the network partitions of episodes.
 pub const EPISODE_SHAPES: [PartitionKind; 7] = [
@@ -127,19 +127,19 @@ pub(super) fn block(shape: PartitionKind, from: impl Nodes, to: impl Nodes) -> C
         _ => None,
     };
     let args = PartitionArgs { is_one_way: shape == OneWay, listener };
-    let step = steps::partition(from.selectors(), to.selectors(), args);
+    let step = constructors::partition(from.selectors(), to.selectors(), args);
     Candidate { shape: Some(shape), ..Candidate::new(step) }
 }
 
 pub(super) fn throttle(nodes: impl Nodes, kbit_per_s: u32) -> Candidate {
-    Candidate::new(steps::throttle(nodes.selectors(), kbit_per_s))
+    Candidate::new(constructors::throttle(nodes.selectors(), kbit_per_s))
 }
 
 pub(super) fn delay(from: impl Nodes, to: impl Nodes, delay_ms: u64) -> Candidate {
     let delay_ms = u32::try_from(delay_ms).unwrap_or(u32::MAX);
     let impairment = Impairment { delay_ms, ..Impairment::default() };
     let args = ImpairArgs { is_one_way: false, impairment };
-    Candidate::new(steps::impair(from.selectors(), to.selectors(), args))
+    Candidate::new(constructors::impair(from.selectors(), to.selectors(), args))
 }
 
 /// The requests or responses of one API between some nodes.
@@ -161,7 +161,7 @@ pub(super) fn responses(api: Message, from: impl Nodes, to: impl Nodes) -> Messa
 impl Messages {
     fn intercept(self, action: ClientAction, skip: u64) -> Candidate {
         let args = InterceptArgs { action, side: self.side, message: self.api, skip, limit: None };
-        Candidate::new(steps::intercept(self.from, self.to, args))
+        Candidate::new(constructors::intercept(self.from, self.to, args))
     }
 
     pub(super) fn hold(self) -> Candidate {

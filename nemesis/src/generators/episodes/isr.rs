@@ -9,14 +9,14 @@ use super::faults::{
     Candidate, Heal, Nodes as _, block, delay, down, isr_requests, isr_responses, on, responses,
 };
 use super::{Episode, EpisodeConfig, MAX_LAG_MS, set_min_isr, sleep};
-use crate::catalog::FaultKind;
-use crate::partition::PartitionKind::{BrokerOnly, ControllerOnly, LeaderFromFollowers};
+use crate::faults::FaultKind;
+use crate::nodes::partition::PartitionKind::{BrokerOnly, ControllerOnly, LeaderFromFollowers};
+use crate::nodes::selector::Selector::{self, Controllers};
 use crate::program::condition::Condition::{
     Alive, Commits, Fenced, Intercepted, IsrHas, IsrIs, IsrLacks, LeaderIsNot,
 };
+use crate::program::constructors::NodeFault::{Kill, PowerOff, Stop};
 use crate::program::step::Action;
-use crate::selector::Selector::{self, Controllers};
-use crate::steps::NodeFault::{Kill, PowerOff, Stop};
 
 /// Values of `replica.lag.time.max.ms` that suit the high-latency follower episode: several fetch
 /// round trips long, yet short enough for a brief run.

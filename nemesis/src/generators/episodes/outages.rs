@@ -5,12 +5,12 @@ use rand::RngExt as _;
 
 use super::faults::{Candidate, Nodes as _, block, down, down_at_once, on, responses};
 use super::{Episode, EpisodeConfig, sleep};
-use crate::catalog::FaultKind;
-use crate::partition::PartitionKind::BrokerOnly;
+use crate::faults::FaultKind;
+use crate::nodes::partition::PartitionKind::BrokerOnly;
+use crate::nodes::selector::Selector::{self, Controllers, Followers, Leader};
 use crate::program::condition::Condition::{Alive, IsrHas, IsrIs, LeaderIs, LeaderIsNot};
+use crate::program::constructors::NodeFault::{BeginStop, Kill};
 use crate::program::step::{Action, Step};
-use crate::selector::Selector::{self, Controllers, Followers, Leader};
-use crate::steps::NodeFault::{BeginStop, Kill};
 
 /// Downtime long enough for segments to be rolled, compacted and deleted.
 const LONG_MS: std::ops::RangeInclusive<u64> = 2_000..=4_500;

@@ -20,6 +20,8 @@
 //! - No fault changes a config, and each episode stays within the failure bound of replication: at most
 //!   one broker loses data, and then no other crashes. A loss is therefore due to the system or to the
 //!   user's configuration.
+//! - No episode takes longer because the run is old. One in which a replica copies its whole log comes
+//!   early in the first cycle, and in later ones takes its roles from the idle partition.
 //! - A correct cluster recovers if the run ends after any step.
 //! - An expectation follows, in a chain of `then` steps, the waits that observe its preconditions.
 //!   Those include that the episode's own faults leave a follower enough bandwidth for the load.
@@ -36,7 +38,7 @@ use std::time::Duration;
 use cluster::NodeName;
 use cluster::relay::Message;
 use history::Key;
-use history::combination::Combination;
+use history::combination::{Combination, PartitionEvent};
 use history::lane::CriticalMoment;
 use history::risky_state::RiskyState;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
@@ -44,11 +46,11 @@ use rand_chacha::ChaCha8Rng;
 
 use super::faults::{Candidate, Messages, Nodes, on, requests, responses};
 use super::{Episode, EpisodeConfig, sleep};
-use crate::catalog::FaultKind;
+use crate::faults::FaultKind;
+use crate::nodes::selector::Selector::{self, Controllers};
 use crate::program::condition::Condition::{self, Alive, Fenced, Intercepted, IsrHas, LeaderIs};
+use crate::program::constructors::NodeFault::{Kill, Pause};
 use crate::program::step::{Acks, Action, Program, Step};
-use crate::selector::Selector::{self, Controllers};
-use crate::steps::NodeFault::{Kill, Pause};
 
 /// The faults that steered episodes cannot do without.
 pub const STEERED_FAULTS: [FaultKind; 5] = [
@@ -87,6 +89,13 @@ pub struct Focus {
     pub mirror: Option<Key>,
     /// An idle partition with the same replicas, to which steps may write.
     pub idle: Option<Key>,
+}
+
+impl Focus {
+    /// Returns the same roles on the idle partition, which only the steps write to.
+    fn of_idle(&self) -> Option<Self> {
+        Some(Self { partition: self.idle.clone()?, mirror: None, ..self.clone() })
+    }
 }
 
 /// The properties of a run that only steered episodes depend on.
@@ -146,8 +155,8 @@ pub fn steered_episodes(
     cycles: u64,
     rng: &mut ChaCha8Rng,
 ) -> Program {
-    let mut recipes =
-        recipes((config, steered), &[membership::RECIPES_OF_CYCLES, storage::RECIPES].concat());
+    let others = [membership::RECIPES_OF_CYCLES, storage::RECIPES, storage::COPYING_RECIPES];
+    let mut recipes = recipes((config, steered), &others.concat());
     let (mut steps, mut last_id) = (Vec::new(), 0);
     if !config.warm_up.is_zero() {
         steps.push(Action::Wait(config.warm_up).into());
@@ -155,28 +164,63 @@ pub fn steered_episodes(
     let mut table: Vec<_> = Combination::all().filter(|it| table::applies(*it, config)).collect();
     table.shuffle(rng);
     let mut table = table.into_iter().cycle();
-    let mut add = |aim: Action, build: &dyn Fn(&mut Steered<'_>), rng: &mut ChaCha8Rng| {
-        let Some(focus) = steered.focuses.choose(rng) else { return };
-        let mut episode = Steered { last_id, ..Steered::new((config, steered), focus, rng) };
-        episode.build(build);
-        steps.push(aim.into());
-        steps.append(&mut episode.base.steps);
-        last_id = episode.last_id;
-    };
-    for _ in 0..cycles {
+    for cycle in 0..cycles {
         recipes.shuffle(rng);
-        for recipe in &recipes {
-            let aim = Action::Aim(recipe.aims.to_vec(), Some(recipe.name.to_owned()));
-            add(aim, &recipe.build, rng);
+        let mut entries: Vec<_> = recipes.iter().copied().map(Entry::Recipe).collect();
+        let cells = (1..=COMBINATIONS_PER_CYCLE).zip(&mut table);
+        entries.extend(cells.map(|(number, cell)| Entry::Combination(number, cell)));
+        if cycle == 0 {
+            entries.sort_by_key(|entry| !entry.copies_log());
         }
-        // A run completes each name, so those of every cycle must be the same.
-        for (number, cell) in (1..=COMBINATIONS_PER_CYCLE).zip(&mut table) {
-            let aim =
-                Action::Aim(vec![table::aim(cell.state)], Some(format!("combination {number}")));
-            add(aim, &|it| table::build(it, cell), rng);
+        for entry in entries {
+            let Some(busy) = steered.focuses.choose(rng) else { continue };
+            let idle = busy.of_idle().filter(|_| cycle > 0 && entry.copies_log());
+            let focus = idle.as_ref().unwrap_or(busy);
+            let mut episode = Steered { last_id, ..Steered::new((config, steered), focus, rng) };
+            episode.build(&|it| entry.build(it));
+            steps.push(entry.aim().into());
+            steps.append(&mut episode.base.steps);
+            last_id = episode.last_id;
         }
     }
     Program { steps }
+}
+
+/// An episode of a cycle.
+#[derive(Clone, Copy)]
+enum Entry {
+    Recipe(Recipe),
+    /// With its number in the cycle.
+    Combination(usize, Combination),
+}
+
+impl Entry {
+    /// A run completes each name, so those of every cycle must be the same.
+    fn aim(self) -> Action {
+        let (aims, name) = match self {
+            Self::Recipe(recipe) => (recipe.aims.to_vec(), recipe.name.to_owned()),
+            Self::Combination(number, cell) => {
+                (vec![table::aim(cell.state)], format!("combination {number}"))
+            }
+        };
+        Action::Aim(aims, Some(name))
+    }
+
+    fn copies_log(self) -> bool {
+        match self {
+            Self::Recipe(recipe) => {
+                storage::COPYING_RECIPES.iter().any(|it| it.name == recipe.name)
+            }
+            Self::Combination(_, cell) => cell.event == PartitionEvent::Reassignment,
+        }
+    }
+
+    fn build(self, episode: &mut Steered<'_>) {
+        match self {
+            Self::Recipe(recipe) => (recipe.build)(episode),
+            Self::Combination(_, cell) => table::build(episode, cell),
+        }
+    }
 }
 
 /// Returns the episodes that a round can have.

@@ -20,14 +20,16 @@ pub(super) use self::mistakes::{
     INTERRUPTED_START, REFORMATTED_VOTER, REMOVED_DIRECTORY, REMOVED_SEGMENT,
 };
 use super::{Episode, PowerLoss, Round, RoundConfig, Stage, numbered, recovery, selectors};
-use crate::catalog::FaultKind;
+use crate::faults::FaultKind;
 use crate::generators::episodes::steered::{Aim, announced_episode};
 use crate::generators::services::cut_off;
+use crate::nodes::selector::Selector::{self, All, Controllers};
+use crate::nodes::target::NodeTarget;
 use crate::program::condition::Condition;
+use crate::program::constructors::{
+    InterceptArgs, NodeFault, PartitionArgs, cut_tail, intercept, partition,
+};
 use crate::program::step::{Acks, Action, Injection, Step, UpgradeStep};
-use crate::selector::Selector::{self, All, Controllers};
-use crate::steps::{InterceptArgs, NodeFault, PartitionArgs, cut_tail, intercept, partition};
-use crate::target::NodeTarget;
 
 /// The numbers of episodes, repeated by their weights.
 const EPISODE_COUNTS: [usize; 8] = [0, 1, 1, 1, 1, 1, 2, 2];

@@ -32,9 +32,9 @@ use history::lane::Announcements;
 pub use self::episodes::generate_round;
 use super::episodes::EpisodeConfig;
 use super::episodes::steered::{Aim, SteeredConfig, aims};
-use crate::catalog::FaultKind;
+use crate::faults::FaultKind;
+use crate::nodes::selector::Selector;
 use crate::program::step::{Action, Program, Step};
-use crate::selector::Selector;
 
 /// The properties of a cluster that decide which rounds it can run.
 #[derive(Clone, Debug)]

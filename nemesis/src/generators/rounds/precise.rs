@@ -21,14 +21,14 @@ use rand::seq::SliceRandom as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::{PowerLoss, Round, RoundConfig, Stage, numbered, selectors};
-use crate::fault_step::FaultStep;
 use crate::faults::at_call::CallAction;
+use crate::nodes::selector::Selector;
 use crate::program::condition::Condition;
-use crate::program::step::{Action, Program, Step};
-use crate::selector::Selector;
-use crate::steps::{
+use crate::program::constructors::{
     InterceptArgs, InterceptClientsArgs, NodeFault, at_call, intercept, intercept_clients,
 };
+use crate::program::fault_step::FaultStep;
+use crate::program::step::{Action, Program, Step};
 
 /// Time beyond a stage's traced duration for which a fault waits for its point.
 const POINT_MARGIN: Duration = Duration::from_millis(1_500);

@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::precise::{Point, Site, least_tried};
 use super::*;
-use crate::fault_step::FaultStep;
+use crate::program::fault_step::FaultStep;
 
 fn config(power_loss: PowerLoss) -> RoundConfig {
     RoundConfig {

@@ -12,7 +12,9 @@ use std::time::{Duration, Instant};
 use cluster::Cluster;
 use history::fault::Evidence;
 use history::{Draft, Record};
-use nemesis::{ActiveFaults, FaultStep, HealStep, Names, NemesisRunner, Outcome, Status, spaced};
+use nemesis::{
+    ActiveFaults, FaultStep, HealStep, Names, NemesisRunner, Outcome, RunnerOptions, Status, spaced,
+};
 use rig::process::console::print;
 use rig::process::exit::{Exit, Failure};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -82,12 +84,12 @@ pub(super) async fn serve(cluster: &Arc<Cluster>) -> Result<Infallible, Failure>
         .map_err(|error| Failure::internal(format!("{}: {error}", path.display())))?;
     let recorder = Arc::new(Unrecorded(Instant::now()));
     let faults = Arc::new(ActiveFaults::default());
+    let options = RunnerOptions { step_timeout: Some(STOP_TIMEOUT), ..RunnerOptions::default() };
     let mut handler = StepHandler {
-        nemesis: NemesisRunner::new(Arc::clone(cluster), recorder, Arc::clone(&faults)),
+        nemesis: NemesisRunner::new(Arc::clone(cluster), recorder, Arc::clone(&faults), options),
         faults,
         steps: 0,
     };
-    handler.nemesis.set_step_timeout(Some(STOP_TIMEOUT));
     loop {
         let Ok((mut stream, _)) = listener.accept().await else { continue };
         let mut step = String::new();

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use cluster::NodeName;
 use cluster::namespaces::{sandbox, visit};
-use rig::plan::system::BackendKind;
+use rig::plan::nodes::system::BackendKind;
 use rig::process::exit::{Exit, Failure};
 
 use super::state::{ClusterState, NodeState};

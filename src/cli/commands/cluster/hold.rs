@@ -11,11 +11,12 @@ use cluster::namespaces::sandbox;
 use cluster::probe::TopicSpec;
 use nemesis::Needs;
 use rig::plan::ClusterPlan;
-use rig::plan::system::BackendKind;
+use rig::plan::nodes::system::BackendKind;
 use rig::process::console::Console;
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
-use rig::run::{BringUp, bring_up, prepare, run_id};
+use rig::run::bring_up;
+use rig::run::{BringUp, prepare, run_id};
 use tracing::info;
 
 use super::control;

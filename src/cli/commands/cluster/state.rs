@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use campaign::migrate::CLUSTER_STATE;
 use campaign::stored_file::{self, Stored};
 use cluster::{NodeSpec, start_ticks};
-use rig::plan::system::BackendKind;
+use rig::plan::nodes::system::BackendKind;
 use rig::process::exit::Failure;
 use serde::{Deserialize, Serialize};
 

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use cluster::NodeSpec;
 use cluster::probe::cluster_view;
-use rig::plan::system::BackendKind;
+use rig::plan::nodes::system::BackendKind;
 use rig::process::console::print;
 use rig::process::exit::{Exit, Failure};
 use tokio::runtime::Builder;

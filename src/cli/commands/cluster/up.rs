@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use chrono::Utc;
-use rig::plan::system::BackendKind;
+use rig::plan::nodes::system::BackendKind;
 use rig::process::console::{print, print_notice};
 use rig::process::exit::{Exit, Failure};
 use rig::run::prepare;
@@ -33,7 +33,7 @@ pub(super) fn up(args: &ClusterUpArgs) -> Result<Exit, Failure> {
     }
     let plan = hold::manual_plan(args)?;
     if plan.backend == BackendKind::Docker {
-        rig::plan::preflight::docker()?;
+        rig::plan::nodes::preflight::docker()?;
     }
     prepare(&plan)?;
     let dir = fresh_dir(&args.dir)?;

@@ -16,15 +16,15 @@ use campaign::night::{
 use campaign::notify::Announcement;
 use campaign::{Outcome, Shard, default_jobs, known};
 use chrono::{Datelike as _, Utc};
-use rig::plan::durations::millis;
 use rig::plan::fresh_seed;
-use rig::plan::system::SystemKind;
+use rig::plan::nodes::system::SystemKind;
+use rig::plan::syntax::durations::millis;
 use rig::process::console::{print, print_notice};
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use rig::process::quoting::shell_path;
 use rig::process::text_file::written_text;
-use rig::run::store::{can_store_in, now_text};
+use rig::store::{can_store_in, now_text};
 use tokio::sync::watch;
 use tracing::info;
 

@@ -11,7 +11,7 @@ use campaign::notify::Webhook;
 use campaign::reporting::{Extent, Report};
 use rig::process::console::Console;
 use rig::process::exit::{Exit, Failure};
-use rig::run::store::write_json;
+use rig::store::write_json;
 
 use crate::cli::commands::runtime;
 use crate::cli::commands::stored::print_json;

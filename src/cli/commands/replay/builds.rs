@@ -5,7 +5,7 @@ use rig::plan::Plan;
 use rig::process::console::print_notice;
 use rig::process::exit::Failure;
 use rig::process::quoting::sanitized;
-use rig::run::build::Build;
+use rig::store::build::Build;
 
 use super::incident::Incident;
 use crate::cli::GivenFlag;

@@ -14,18 +14,18 @@ use history::Key;
 use history::source::printable;
 use nemesis::{Program, Step};
 use report::explain::{Diagnosis, diagnose};
-use rig::plan::client::ClientChoice;
-use rig::plan::patch::PlanPatch;
-use rig::plan::scope::Scope;
-use rig::plan::system::{KafkaHome, SystemChoice, SystemKind, parse_system, system_text};
+use rig::plan::load::client::ClientChoice;
+use rig::plan::nodes::system::{KafkaHome, SystemChoice, SystemKind, parse_system, system_text};
+use rig::plan::options::patch::PlanPatch;
+use rig::plan::syntax::scope::Scope;
 use rig::plan::{Plan, ScenarioPlan};
 use rig::process::exit::Failure;
-use rig::run::input::Input;
 use rig::scenario::{Expectation, Scenario};
+use rig::store::input::Input;
 
 use super::selection::{no_hypothesis, select};
 use crate::cli::{By, GivenFlag, IncidentArgs, given_flags};
-use checkers::diagnosis::DefectId;
+use diagnosis::DefectId;
 
 /// The flags that apply only to a timed fault schedule. All but the last replace the recorded faults.
 const SCHEDULE_FLAGS: [&str; 7] = [

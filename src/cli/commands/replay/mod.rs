@@ -10,14 +10,14 @@ use std::path::Path;
 
 use campaign::replay::{Attempts, Parameter, Summary, Tally, commented};
 use campaign::write_file;
-use checkers::diagnosis::overview::overview;
 use checkers::listed;
+use diagnosis::overview::overview;
 use rig::process::console::{Console, print, print_notice};
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use rig::process::quoting::sanitized;
-use rig::run::store::{RunDir, can_store_in};
 use rig::scenario::Expectation;
+use rig::store::{RunDir, can_store_in};
 use serde_json::json;
 use tracing::info;
 

@@ -2,13 +2,13 @@
 
 use campaign::Target;
 use checkers::ANOMALIES;
-use checkers::diagnosis::DefectId;
-use checkers::diagnosis::Diagnosis;
-use checkers::diagnosis::causes::{Cause, FAMILIES, Outage, family_of};
 use cluster::no_such;
-use rig::plan::cause_ids::meant_cause;
+use diagnosis::DefectId;
+use diagnosis::Diagnosis;
+use diagnosis::causes::{Cause, FAMILIES, Outage, family_of};
+use rig::plan::syntax::cause_ids::meant_cause;
 use rig::process::exit::Failure;
-use rig::run::input::Input;
+use rig::store::input::Input;
 
 /// The `anomaly` of a diagnosis of records that broker logs show to be lost or at risk.
 const LOGGED_LOSSES: [&str; 4] = ["log-end-decrease", "truncation", "election", "early-deletion"];

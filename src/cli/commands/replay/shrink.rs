@@ -9,16 +9,16 @@ use campaign::replay::{
     commented, headline, minimize, title,
 };
 use campaign::write_file;
-use checkers::diagnosis::Diagnosis;
 use checkers::{counted, listed};
+use diagnosis::Diagnosis;
 use rig::plan::Plan;
 use rig::process::console::print_notice;
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use rig::process::new_file::write_new;
 use rig::process::quoting::shell_path;
-use rig::run::store::{RunDir, can_store_in, near};
 use rig::scenario::{Expectation, Scenario};
+use rig::store::{RunDir, can_store_in, near};
 use serde_json::json;
 
 use super::builds::Builds;
@@ -339,7 +339,7 @@ fn as_regression_test(scenario: &Scenario, target: &Target, tally: Tally) -> Sce
 
 #[cfg(test)]
 mod tests {
-    use rig::plan::system::SystemKind;
+    use rig::plan::nodes::system::SystemKind;
 
     use super::*;
 

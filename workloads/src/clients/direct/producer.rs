@@ -69,7 +69,7 @@ pub(super) async fn write(
 }
 
 impl Producer for Client {
-    fn send(&self, send: OpenSend, record: &ProducerRecord<'_>) -> Queued {
+    fn send(&self, send: OpenSend, record: ProducerRecord<'_>) -> Queued {
         let (bootstrap, reports) = (Arc::clone(&self.bootstrap), Arc::clone(&self.reports));
         let (tp, payload) = ((record.topic.to_owned(), record.partition), record.content.clone());
         let mut sends = self.sends.lock().unwrap_or_else(PoisonError::into_inner);

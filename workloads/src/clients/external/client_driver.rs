@@ -46,6 +46,8 @@ pub enum StartError {
 pub struct ClientDriver {
     session: Arc<Session>,
     handshake: Handshake,
+    /// Has the roles that the driver lacks.
+    librdkafka: Librdkafka,
     next_client: AtomicU64,
     /// The ignored configs that have been logged.
     ignored: Mutex<BTreeSet<String>>,
@@ -65,8 +67,14 @@ impl ClientDriver {
 
     pub(super) fn connect(session: Arc<Session>) -> Result<Self, StartError> {
         let handshake = hello(&session).inspect_err(|_| session.kill())?;
-        let driver =
-            Self { session, handshake, next_client: AtomicU64::new(1), ignored: Mutex::default() };
+        let librdkafka = Librdkafka::new(Arc::clone(&session.recorder));
+        let driver = Self {
+            session,
+            handshake,
+            librdkafka,
+            next_client: AtomicU64::new(1),
+            ignored: Mutex::default(),
+        };
         driver.session.record(&ClientValue::Started { name: driver.name() });
         for (feature, role) in [(Feature::Producer, "producer"), (Feature::Consumer, "consumer")] {
             if !driver.supports(&feature) {
@@ -154,7 +162,7 @@ impl Driver for ClientDriver {
         reports: Arc<dyn DeliveryReports>,
     ) -> Result<Box<dyn Producer>, DriverError> {
         if !self.supports(&Feature::Producer) {
-            return Librdkafka.producer(spec, reports);
+            return self.librdkafka.producer(spec, reports);
         }
         let config = &config::producer(self.handshake.config_names, spec);
         let client = self.open(&Request::OpenProducer { config }, &spec.plan.extra)?;
@@ -165,7 +173,7 @@ impl Driver for ClientDriver {
 
     fn consumer(&self, spec: &ConsumerSpec<'_>) -> Result<Box<dyn Consumer>, DriverError> {
         if !self.supports(&Feature::Consumer) {
-            return Librdkafka.consumer(spec);
+            return self.librdkafka.consumer(spec);
         }
         let config = &config::consumer(self.handshake.config_names, spec);
         let client = self.open(&Request::OpenConsumer { config }, &spec.plan.extra)?;
@@ -206,7 +214,7 @@ impl Driver for ClientDriver {
             ClientRole::Producer => Feature::Producer,
             ClientRole::Consumer => Feature::Consumer,
         };
-        if self.supports(&feature) { Some(self.name()) } else { Librdkafka.library(role) }
+        if self.supports(&feature) { Some(self.name()) } else { self.librdkafka.library(role) }
     }
 
     fn end_workload(&self) {

@@ -7,7 +7,7 @@ use super::protocol::{Config, ConfigNames};
 use crate::clients::api::{
     ConsumerSpec, ProducerSpec, SHARE_REQUEST_TIMEOUT_MS, TRANSACTION_CALL_TIMEOUT,
 };
-use crate::clients::librdkafka::config as librdkafka;
+use crate::clients::librdkafka::config::{self as librdkafka, entries};
 use crate::shared::plan::ProducerPlan;
 
 /// Pairs of librdkafka and Java names. Scenarios, `--swarm` and the rig's defaults use the former.
@@ -122,12 +122,6 @@ pub(super) fn share_consumer(names: ConfigNames, spec: &ConsumerSpec<'_>) -> Con
     config.insert("group.id".to_owned(), spec.group.to_owned());
     config.insert("share.acknowledgement.mode".to_owned(), "explicit".to_owned());
     config
-}
-
-fn entries(config: &ClientConfig) -> Config {
-    // Look each value up, because `config_map` masks passwords.
-    let names = config.config_map().into_keys();
-    names.filter_map(|name| Some((name.to_owned(), config.get(name)?.to_owned()))).collect()
 }
 
 fn to_java(mut config: Config, overrides: &Config) -> Config {

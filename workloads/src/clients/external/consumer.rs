@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use history::ObserverEvent;
 use history::record_check::{RecordReader, TimestampType};
-use history::{CommitPhase, CommitValue, Key, Rebalance, RebalanceKind};
+use history::{Key, Rebalance, RebalanceKind};
 use wire::TopicPartition;
 
 use super::process::excerpt;
@@ -20,7 +18,8 @@ use super::session::{Failure, Session};
 use crate::clients::api::{
     Aftermath, Batch, Consumer, ConsumerSpec, DriverError, GroupMember, PollError, Position,
 };
-use crate::shared::journal::{Journal, millis};
+use crate::clients::commits::Commits;
+use crate::shared::journal::millis;
 use crate::shared::partitions::PartitionTable;
 use crate::shared::records::codec::{ReadRecord, borrow_headers};
 use crate::shared::records::verifier::{Consumed, RecordVerifier, Source};
@@ -33,13 +32,11 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) struct Client {
     session: Arc<Session>,
     number: u64,
-    group: String,
     from_beginning: bool,
-    journal: Arc<Journal>,
     partitions: Arc<PartitionTable>,
     verifier: Arc<RecordVerifier>,
     has_whole_records: bool,
-    is_committing: Arc<AtomicBool>,
+    commits: Commits,
     /// An error that followed records in the previous poll. The next poll returns it.
     pending: Option<PollError>,
 }
@@ -55,13 +52,11 @@ impl Client {
         Self {
             session: Arc::clone(session),
             number,
-            group: spec.group.to_owned(),
             from_beginning: spec.from_beginning,
-            journal: Arc::clone(spec.journal),
             partitions: Arc::clone(spec.partitions),
             verifier: Arc::clone(spec.verifier),
             has_whole_records,
-            is_committing: Arc::default(),
+            commits: Commits::new(spec),
             pending: None,
         }
     }
@@ -174,36 +169,15 @@ impl Consumer for Client {
     }
 
     fn commit(&self, offsets: &[(TopicPartition, i64)]) -> Result<(), DriverError> {
-        let by_key = offsets.iter().map(|((topic, partition), offset)| {
-            (self.partitions.key(topic, *partition).to_string(), *offset)
-        });
-        let mut commit = CommitValue {
-            id: self.journal.fresh_commit(),
-            group: self.group.clone(),
-            phase: CommitPhase::Asked,
-            offsets: by_key.collect(),
-        };
-        self.journal.observe(ObserverEvent::Commit(commit.clone()));
-        self.is_committing.store(true, Ordering::Relaxed);
-        let (journal, is_committing) = (Arc::clone(&self.journal), Arc::clone(&self.is_committing));
+        let end = self.commits.begin(offsets);
         let partitions = offsets.iter().map(|(at, offset)| Partition::new(at, Some(*offset)));
         let request = Request::Commit { partitions: partitions.collect() };
-        self.session.request(self.number, &request, move |response| {
-            commit.phase = if let Some(error) = response.error {
-                tracing::debug!(%error, "offset commit failed");
-                journal.live().failed_commits.fetch_add(1, Ordering::Relaxed);
-                CommitPhase::Unknown
-            } else {
-                CommitPhase::Acknowledged
-            };
-            journal.observe(ObserverEvent::Commit(commit));
-            is_committing.store(false, Ordering::Relaxed);
-        });
+        self.session.request(self.number, &request, |response| end(response.error));
         Ok(())
     }
 
     fn is_committing(&self) -> bool {
-        self.is_committing.load(Ordering::Relaxed)
+        self.commits.is_open()
     }
 
     fn committed(
@@ -223,7 +197,7 @@ impl Consumer for Client {
     }
 
     fn group_member(&self) -> Result<GroupMember, DriverError> {
-        Ok(GroupMember::External(self.number))
+        Ok(GroupMember { number: self.number, _kept: None })
     }
 }
 

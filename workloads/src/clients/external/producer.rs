@@ -9,8 +9,8 @@ use history::client_error::{Attempts, ErrorCode, reported_failure};
 use super::protocol::{Headers, Partition, Request, Response, Status};
 use super::session::{Failure, Session};
 use crate::clients::api::{
-    DeliveryReports, DriverError, GroupMember, OpenSend, Outcome, Producer, ProducerRecord,
-    ProducerSpec, Queued, TRANSACTION_CALL_TIMEOUT, TransactionCall,
+    DeliveryReports, DriverError, OpenSend, Outcome, Producer, ProducerRecord, ProducerSpec,
+    Queued, TRANSACTION_CALL_TIMEOUT, TransactionCall,
 };
 use crate::shared::journal::millis;
 use crate::shared::plan::Acks;
@@ -71,7 +71,7 @@ impl Shared {
 }
 
 impl Producer for Client {
-    fn send(&self, send: OpenSend, record: &ProducerRecord<'_>) -> Queued {
+    fn send(&self, send: OpenSend, record: ProducerRecord<'_>) -> Queued {
         let shared = Arc::clone(&self.shared);
         if shared.is_broken.load(Ordering::Relaxed) {
             shared.reports.failed(send, Outcome { kind: Kind::Fail, error: "fatal".to_owned() });
@@ -106,9 +106,7 @@ impl Producer for Client {
             TransactionCall::Init => Request::InitTransactions { timeout_ms },
             TransactionCall::Begin => Request::BeginTransaction,
             TransactionCall::SendOffsets { offsets, member } => {
-                let GroupMember::External(consumer) = **member else {
-                    return Err(DriverError::new("foreign-consumer".to_owned()));
-                };
+                let consumer = member.number;
                 let partitions = offsets.iter().map(|(at, next)| Partition::new(at, Some(*next)));
                 Request::SendOffsets { consumer, partitions: partitions.collect(), timeout_ms }
             }

@@ -1,5 +1,5 @@
-//! The JSON-lines protocol between the rig and a client driver. `docs/client-protocol.md` specifies
-//! it.
+//! The JSON-lines protocol between the rig and a client driver. `docs/reference/client-protocol.md`
+//! specifies it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;

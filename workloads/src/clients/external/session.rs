@@ -70,7 +70,7 @@ struct State {
 
 pub(super) struct Session {
     state: Mutex<State>,
-    recorder: Arc<dyn Record>,
+    pub(super) recorder: Arc<dyn Record>,
     /// A driver that takes longer to respond to a call is considered hung.
     timeout: Duration,
 }

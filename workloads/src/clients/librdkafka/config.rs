@@ -1,13 +1,16 @@
 //! Converts plans to librdkafka configs.
 
-use crate::shared::plan::{ConsumerPlan, Isolation, ProducerPlan};
+use std::collections::BTreeMap;
+
 use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::error::KafkaError;
 use wire::security::{self, is_secret};
 
 use crate::clients::api::ProducerSpec;
+use crate::shared::plan::{ConsumerPlan, Isolation, ProducerPlan};
 
+pub(super) const LOG_LEVEL: RDKafkaLogLevel = RDKafkaLogLevel::Info;
 /// The default `transaction.timeout.ms`. Kafka's 60 s would let an abandoned transaction block
 /// `read_committed` consumers for most of a run.
 const TRANSACTION_TIMEOUT_MS: u32 = 10_000;
@@ -36,7 +39,7 @@ fn base(bootstrap: &str, client_id: &str) -> ClientConfig {
         .set("topic.metadata.refresh.interval.ms", "30000")
         .set("allow.auto.create.topics", "false")
         .set("log.connection.close", "false")
-        .set_log_level(RDKafkaLogLevel::Info);
+        .set_log_level(LOG_LEVEL);
     config.extend(security::current().librdkafka_properties());
     config
 }
@@ -116,6 +119,12 @@ pub fn check_settings(producer: &ProducerPlan, consumer: &ConsumerPlan) -> Resul
         })?;
     }
     Ok(())
+}
+
+pub(crate) fn entries(config: &ClientConfig) -> BTreeMap<String, String> {
+    // Look each value up, because `config_map` masks passwords.
+    let names = config.config_map().into_keys();
+    names.filter_map(|name| Some((name.to_owned(), config.get(name)?.to_owned()))).collect()
 }
 
 /// Returns false if the producer uses acks=0.

@@ -1,56 +1,27 @@
 //! The librdkafka driver.
+//!
+//! librdkafka can crash on a response that it does not expect, so a run's clients live in a child
+//! process, the `host`. The rig keeps a `proxy` of each, which records its operations.
+//!
+//! The history stays true across that boundary, because an invocation is recorded before its request
+//! is sent, and a completion after its response has arrived. Each interval only widens. If the host
+//! dies, its open operations become indeterminate and its clients unusable. The workloads replace those
+//! as they do after a fatal error, and the first replacement starts a new host.
+//!
+//! The protocol of client drivers is not used, because it lacks what the rig's own evidence needs: the
+//! end of a partition, bytes that are not UTF-8, and the offsets from which a rebalance resumes.
 
 pub mod config;
-mod consumer;
-mod group;
+mod host;
 #[cfg(test)]
 mod leader_hints;
 pub mod logs;
+mod messages;
 mod oauth;
 pub mod outcome;
-mod producer;
+mod proxy;
 
-use std::sync::Arc;
+pub(crate) use proxy::Librdkafka;
+pub use proxy::serve_librdkafka_if_requested;
 
-use history::ClientRole;
-use rdkafka::error::KafkaError;
-
-use super::api::{
-    Consumer, ConsumerSpec, DeliveryReports, Driver, DriverError, Producer, ProducerSpec,
-};
-
-pub(crate) struct Librdkafka;
-
-impl Driver for Librdkafka {
-    fn library(&self, _: ClientRole) -> Option<String> {
-        Some("librdkafka".to_owned())
-    }
-
-    fn producer(
-        &self,
-        spec: &ProducerSpec,
-        reports: Arc<dyn DeliveryReports>,
-    ) -> Result<Box<dyn Producer>, DriverError> {
-        Ok(Box::new(producer::Client::start(spec, reports)?))
-    }
-
-    fn consumer(&self, spec: &ConsumerSpec<'_>) -> Result<Box<dyn Consumer>, DriverError> {
-        Ok(Box::new(consumer::Client::start(spec)?))
-    }
-}
-
-impl From<KafkaError> for DriverError {
-    fn from(error: KafkaError) -> Self {
-        Self { code: outcome::error_text(&error), cause: Box::new(error) }
-    }
-}
-
-/// This conversion exists because `ClientError::Settings` exposes a `KafkaError`.
-impl From<DriverError> for KafkaError {
-    fn from(error: DriverError) -> Self {
-        error
-            .cause
-            .downcast()
-            .map_or_else(|other| Self::ClientCreation(other.to_string()), |error| *error)
-    }
-}
+pub(crate) const NAME: &str = "librdkafka";

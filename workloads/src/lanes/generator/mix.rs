@@ -181,6 +181,26 @@ const TXN_MIXED: Theme = Theme {
     ..IDEMPOTENT
 };
 
+/// The number of phases that a long transaction lasts, which is less than its timeout.
+const LONG_TXN_PHASES: usize = 8;
+/// A lane aborts after a write with an unknown outcome, which most faults cause. A transaction therefore
+/// lasts only if it soon stops writing.
+const IN_TXN_IF_NEW: StepType =
+    |it| if it.phase % LONG_TXN_PHASES < 2 { IN_TXN[0](it) } else { READ_REPLICA[0](it) };
+const END_IF_DUE: StepType =
+    |it| if (it.phase + 1) % LONG_TXN_PHASES == 0 { END_TXN[1](it) } else { READ[0](it) };
+
+/// Like a quiet sink that commits at its checkpoints. Its transaction stays open while replicas restart,
+/// truncate and are elected, so each must restore it from its own files.
+const TXN_LONG: Theme = Theme {
+    sequences: &[
+        &[IN_TXN_IF_NEW, PRODUCE[0], READ_REPLICA[0], END_IF_DUE],
+        &[IN_TXN_IF_NEW, READ[0], ROTATE[0], READ[0], END_IF_DUE],
+    ],
+    per_phase: 4,
+    ..TRANSACTIONAL
+};
+
 fn single_partition<const LEADER: u8>(_: &mut Generator) -> Step {
     Step::Create { replicas: vec![vec![LEADER, LEADER + 1, LEADER + 2]], configs: Configs::new() }
 }
@@ -289,6 +309,7 @@ const KINDS: &[(&str, Theme)] = &[
             ..TRANSACTIONAL
         },
     ),
+    ("txn-long", TXN_LONG),
     ("txn-mixed-1", TXN_MIXED),
     ("txn-mixed-2", Theme { create: single_partition::<1>, ..TXN_MIXED }),
     ("txn-mixed-3", Theme { create: single_partition::<2>, ..TXN_MIXED }),
@@ -572,6 +593,19 @@ mod tests {
                 || (is_recreated && steps(&lane).any(|it| !it.configs().is_empty()));
             assert!(!is_triggered, "{}", lane.name);
         }
+    }
+
+    #[test]
+    fn long_transaction_writes_in_its_first_phases_and_ends_in_the_last() {
+        let lane = themed_lane("a".into(), &TXN_LONG, 1, 2 * LONG_TXN_PHASES);
+        let phases_with = |is_wanted: fn(&Step) -> bool| -> Vec<usize> {
+            (0..lane.phases.len()).filter(|it| lane.phases[*it].iter().any(is_wanted)).collect()
+        };
+        assert_eq!(phases_with(|it| matches!(it, Step::EndTransaction { .. })), [7, 15]);
+        let writes = phases_with(|it| {
+            matches!(it, Step::Produce { producer: ProducerKind::Transactional, .. })
+        });
+        assert_eq!(writes, [0, 1, 8, 9]);
     }
 
     #[test]

@@ -201,7 +201,7 @@ mod tests {
         // The error lists every variant.
         let error = serde_json::from_str::<ShareStep>(r#"{"do": ""}"#).unwrap_err().to_string();
         assert_eq!(generated, error.split('`').skip(3).step_by(2).map(str::to_owned).collect());
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/share-groups.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/lanes.md");
         let page = std::fs::read_to_string(path).unwrap();
         for name in generated {
             assert!(page.contains(&format!("`{name}`")), "{name}");

@@ -71,7 +71,7 @@ pub(crate) struct Shape {
 }
 
 /// A record to send.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct Encoded {
     pub(crate) key: Option<String>,
     pub(crate) value: Option<String>,

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use checkers::diagnosis::causes::family_of;
-use checkers::diagnosis::{DefectId, Identified};
+use diagnosis::causes::family_of;
+use diagnosis::{DefectId, Identified};
 
 use super::cell::{Cell, Field};
 use crate::known::{counterparts, lacking};

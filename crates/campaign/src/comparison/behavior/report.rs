@@ -8,8 +8,8 @@ use report::document::Document;
 use report::plain_text::shell_path;
 use report::table::{Format, Text};
 use rig::process::exit::{Exit, Failure};
-use rig::run::build::Build;
-use rig::run::store::RunDir;
+use rig::store::RunDir;
+use rig::store::build::Build;
 use serde::Serialize;
 use toml::Value;
 

@@ -6,14 +6,14 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use checkers::Validity;
 use checkers::Verdict;
-use checkers::diagnosis::Identified;
+use diagnosis::Identified;
 use history::lane::LanePlan;
 use nemesis::{Action, Step, parse_steps};
 use report::explain::diagnose_run;
 use rig::plan::Plan;
 use rig::process::exit::Failure;
-use rig::run::store::RunDir;
 use rig::scenario::{self, Expectation, compare_run};
+use rig::store::RunDir;
 
 use super::align::{align, extend_differences};
 use super::cell::{Cell, Field, Status};
@@ -26,8 +26,8 @@ use super::settling::{MIN_TIMER, timer_of};
 use super::side::{Side, names, read_timeline};
 use super::timeline::Timeline;
 use super::violation::Violation;
-use crate::diagnosis::all_findings;
 use crate::result::{RecordCounts, findings_of};
+use crate::run_findings::all_findings;
 
 const VALID: &str = "valid";
 

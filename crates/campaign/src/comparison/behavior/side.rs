@@ -9,8 +9,8 @@ use history::Event;
 use nemesis::{Action, Step};
 use rig::plan::{ClusterPlan, Plan};
 use rig::process::exit::Failure;
-use rig::run::build::Build;
-use rig::run::store::{self, RunDir, TestFile};
+use rig::store::build::Build;
+use rig::store::{self, RunDir, TestFile};
 use serde_json::json;
 
 use super::timeline::Timeline;

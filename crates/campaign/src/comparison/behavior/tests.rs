@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use history::Event;
 use nemesis::{Program, parse_steps};
-use rig::plan::system::SystemKind;
+use rig::plan::nodes::system::SystemKind;
 use rig::process::exit::Exit;
 use rig::scenario::{Expectation, find};
 use serde_json::{Value as Json, json};

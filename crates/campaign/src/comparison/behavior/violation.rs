@@ -1,7 +1,7 @@
 //! The violation that makes one run of a scenario differ from the other.
 
-use checkers::diagnosis::Diagnosis;
 use checkers::{Verdict, clause_of};
+use diagnosis::Diagnosis;
 
 use super::cell::{AlignedStep, Field, Status};
 use super::timeline::Timeline;

@@ -103,7 +103,7 @@ fn text(events: &Events) -> String {
 }
 
 fn violations(events: &Events) -> Json {
-    let verdict = checkers::judge(
+    let verdict = diagnosis::judge(
         &history::History::read(text(events).as_bytes()).unwrap(),
         &checkers::Options::default(),
     );

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rig::process::interrupt::Interrupts;
-use rig::run::build::Build;
-use rig::run::store::{now_text, write_json};
+use rig::store::build::Build;
+use rig::store::{now_text, write_json};
 use tempfile::TempDir;
 
 use crate::findings::Register;

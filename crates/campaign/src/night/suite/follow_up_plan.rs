@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rig::plan::system::SystemChoice;
+use rig::plan::nodes::system::SystemChoice;
 use rig::process::exit::Failure;
 
 use crate::night::FollowUpTime;

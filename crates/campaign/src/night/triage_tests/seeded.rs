@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::{env, thread};
 
 use checkers::Verdict;
-use checkers::diagnosed_violations;
+use diagnosis::diagnosed_violations;
 use history::History;
 
 use super::{Entry, Finding, Nights, Report, Status, entry, execution, record_of};

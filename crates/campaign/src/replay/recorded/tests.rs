@@ -1,4 +1,4 @@
-use rig::plan::resolve::resolve;
+use rig::plan::options::resolve::resolve;
 use rig::plan::{Expectation, ScenarioPlan};
 use serde_json::json;
 

@@ -1,5 +1,5 @@
-use checkers::diagnosis::facts::{Fact, Statement};
-use rig::plan::resolve::resolve;
+use diagnosis::facts::{Fact, Statement};
+use rig::plan::options::resolve::resolve;
 use serde_json::{Value, json};
 
 use super::super::fixtures::{fault, history, patch, probe};

@@ -3,7 +3,7 @@ use std::path::Path;
 
 use checkers::GapOrigin;
 use checkers::Verdict;
-use checkers::diagnosis::Identified;
+use diagnosis::Identified;
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use workloads::rng::{Stream, stream};

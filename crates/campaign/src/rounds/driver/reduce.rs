@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use history::lane::{LanePlan, Step};
 use rig::plan::Plan;
-use rig::plan::rounds::RoundFaults;
+use rig::plan::options::rounds::RoundFaults;
 use rig::scenario::Scenario;
 use tracing::info;
 

@@ -24,7 +24,7 @@ use std::os::unix::fs::FileExt as _;
 use history::{FlushPolicy, Key};
 
 use super::on_disk::{RECOVERY_POINTS, offset_of, segments};
-use super::page_cache::ends_dirty;
+use super::unwritten::ends_unwritten;
 use crate::nodes::node::NodeSpec;
 use crate::shared::batches::{HEADER_BYTES, read_header};
 
@@ -74,7 +74,7 @@ pub(crate) fn lose_tails(
     let mut tails = LostTails::default();
     for (key, tear) in keys.iter().zip([Tear::Cut, Tear::Zeroed].into_iter().cycle()) {
         // Where the kernel cannot tell, only the recovery point counts.
-        let is_unsynced = |file: &File| ends_dirty(file).unwrap_or(false);
+        let is_unsynced = |file: &File| ends_unwritten(file).unwrap_or(false);
         match lose_tail(node, key, tear, &policies(key), is_unsynced)? {
             Tail::Synced => {}
             Tail::Undetermined => tails.undetermined.push(key.to_string()),
@@ -248,14 +248,6 @@ mod tests {
             let tail = lose_tail(&node, &Key::from("t-0"), Tear::Cut, &[], is_unsynced);
             assert_eq!(tail.unwrap(), expected, "{unsynced:?}");
         }
-    }
-
-    #[test]
-    fn synced_segment_is_never_dirty() {
-        let mut file = tempfile::tempfile().unwrap();
-        io::Write::write_all(&mut file, &[7; 9_000]).unwrap();
-        file.sync_data().unwrap();
-        assert!(!matches!(ends_dirty(&file), Ok(true)));
     }
 
     #[test]

@@ -6,5 +6,5 @@ pub(crate) mod disk;
 pub(crate) mod log_dirs;
 pub(crate) mod lost_tail;
 pub(crate) mod on_disk;
-mod page_cache;
 pub(crate) mod slow_image;
+mod unwritten;

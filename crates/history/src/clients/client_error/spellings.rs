@@ -27,7 +27,8 @@ const NAMES: &[(ErrorCode, &str)] = &[
     (
         E::Abandoned,
         "purge-queue purge-inflight broker-destroy destroy destroy-broker canceled \
-         context-canceled interrupted intr interrupt wakeup transaction-aborted never-acknowledged",
+         context-canceled interrupted intr interrupt wakeup transaction-aborted never-acknowledged \
+         client-crashed",
     ),
     (E::Fatal, "fatal"),
     (

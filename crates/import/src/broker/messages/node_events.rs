@@ -57,6 +57,7 @@ fn event_of(change: &Change, phrase: &str) -> Option<(NodeEvent, Option<i64>)> {
         Change::Isr { .. } if phrase == ISR_UPDATED => (NodeEvent::IsrExpansion, None),
         Change::Truncated { offset, high_watermark: None } => (NodeEvent::Truncation, Some(offset)),
         Change::Truncated { offset, .. } => (NodeEvent::TruncationBelowHighWatermark, Some(offset)),
+        Change::LogReset { offset } => (NodeEvent::LogReset, Some(offset)),
         Change::HighWatermarkDecreased { to, .. } => (NodeEvent::HighWatermarkDecrease, Some(to)),
         Change::SegmentDeleted {
             base_offset, ref config, largest_timestamp_ms: Some(0), ..

@@ -188,6 +188,7 @@ fn each_event_of_a_run_comes_from_a_rule_for_imports() {
         [Partition t-0 broker=1] ISR updated to 1,3 => isr-expansion t-0
         [Broker id=1] Skipped the become-leader state change for t-0 already the leader, ISR [1] =>
         [UnifiedLog partition=t-0, dir=/d] Truncating to offset 3 => truncation t-0 3
+        Truncate fully and reset fetch offset for partition t-0 from 0 to the current leader's start offset 1 because => log-reset t-0 1
         Truncating t-0 to offset 3 below high watermark 10 => truncation-below-high-watermark t-0 3
         [Log partition=t-0, dir=/d] Non-monotonic update of high watermark from (offset=9) to (offset=4) => high-watermark-decrease t-0 4
         [Log partition=t-0, dir=/d] Deleting segment LogSegment(baseOffset=5, largestRecordTimestamp=0) due to log retention time 6ms => undated-segment-deletion t-0 5

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use checkers::diagnosis::diagnose;
-use checkers::diagnosis::overview::overview;
+use diagnosis::diagnose;
+use diagnosis::overview::overview;
 use import::{Input, Options, Source, convert};
 
 use super::{assert_has, screen};
@@ -45,7 +45,7 @@ fn explain(logs: [&str; 2]) -> String {
     options.assume.push("cleanup.policy=compact".parse().unwrap());
     let converted = convert(&files.each_ref().map(|it| it as &dyn Source), &options).unwrap();
     let history = converted.into_history().unwrap();
-    let diagnoses = diagnose(&history, &checkers::judge(&history, &checkers::Options::default()));
+    let diagnoses = diagnose(&history, &diagnosis::judge(&history, &checkers::Options::default()));
     let overview = screen(&overview(&history, &[]).unwrap());
     diagnoses.iter().fold(overview, |text, it| text + " " + &it.summary)
 }

@@ -9,7 +9,7 @@ mod repeating;
 mod stalls;
 mod subsets;
 
-use checkers::diagnosis::overview::{Overview, overview};
+use diagnosis::overview::{Overview, overview};
 use import::{Input, Options, Source, convert};
 
 use super::overview_report;

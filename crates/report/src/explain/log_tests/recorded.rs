@@ -5,8 +5,8 @@
 use std::path::PathBuf;
 use std::{env, fs};
 
-use checkers::diagnosis::Severity;
-use checkers::diagnosis::overview::{ClientFinding, Impact, Overview};
+use diagnosis::Severity;
+use diagnosis::overview::{ClientFinding, Impact, Overview};
 use import::Options;
 
 use super::{overview_with, screen};

@@ -1,7 +1,7 @@
 //! Tests the unrecognized messages that a node keeps logging.
 
-use checkers::diagnosis::Severity;
-use checkers::diagnosis::overview::Overview;
+use diagnosis::Severity;
+use diagnosis::overview::Overview;
 
 use super::{assert_has, overview_of_files, screen};
 

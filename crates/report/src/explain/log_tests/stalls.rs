@@ -1,6 +1,6 @@
 //! Tests the lines that state for how long a node was paused, blocked or cut off.
 
-use checkers::diagnosis::Severity;
+use diagnosis::Severity;
 use import::Options;
 
 use super::{assert_has, explain, overview_with};

@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::{env, fs};
 
-use checkers::diagnosis::overview::{Overview, overview};
-use checkers::diagnosis::{Condition, Period, Severity};
 use chrono::NaiveDateTime;
+use diagnosis::overview::{Overview, overview};
+use diagnosis::{Condition, Period, Severity};
 use import::{Input, Options, Source, convert};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom as _;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use cluster::{Part, Syntax};
 
-use crate::plan::env_file::{Assignment, EXPECTED_FORM, Value, assignments};
-use crate::plan::secrets;
+use crate::plan::syntax::env_file::{Assignment, EXPECTED_FORM, Value, assignments};
+use crate::plan::syntax::secrets;
 
 type Variables = BTreeMap<String, String>;
 

@@ -12,7 +12,7 @@ use super::endpoints::Topic;
 use super::env_file;
 use super::tables::File;
 use super::validate::Invalid;
-use crate::plan::secrets;
+use crate::plan::syntax::secrets;
 use crate::process::exit::Failure;
 use crate::process::text_file::written_text;
 use crate::process::toml_error;

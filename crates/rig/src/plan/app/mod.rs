@@ -26,7 +26,7 @@ use workloads::Setup;
 
 pub(crate) use self::endpoints::Topic;
 pub(crate) use self::file::AppFile;
-use super::durations::as_millis;
+use super::syntax::durations::as_millis;
 use super::{ClusterPlan, Plan};
 use crate::process::exit::Failure;
 

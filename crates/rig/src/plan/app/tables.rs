@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, de};
 use workloads::{Reference, Require, WHOLE_VALUE};
 
 use super::ids::{IdKey, dotted};
-use crate::plan::durations;
+use crate::plan::syntax::durations;
 
 const DEFAULT_PARTITIONS: u32 = 4;
 

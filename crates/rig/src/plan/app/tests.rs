@@ -3,9 +3,9 @@ use std::fs;
 use cluster::Syntax;
 
 use super::*;
-use crate::plan::patch::PlanPatch;
-use crate::plan::patch::tests::plan;
-use crate::plan::resolve::resolve;
+use crate::plan::options::patch::PlanPatch;
+use crate::plan::options::patch::tests::plan;
+use crate::plan::options::resolve::resolve;
 use crate::scenario::Scenario;
 
 const PROCESSOR: &str =
@@ -188,7 +188,7 @@ fn unknown_nodes_shared_topics_and_unconfirmed_files_are_rejected() {
     }
     let scenario = |steps: &str, options: &str, flags: &str| {
         let text = format!("title='x'\nabout='y'\nsteps='{steps}'\n[options]\n{options}");
-        let flags = crate::plan::patch::tests::patch(flags);
+        let flags = crate::plan::options::patch::tests::patch(flags);
         Scenario::parse("s", &text)?.plan(&flags).map_err(|failure| failure.message)
     };
     let plan = scenario("kill app2", "app='other.toml'", &flag).unwrap();

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use crate::plan::Plan;
-use crate::plan::patch::tests::plan;
+use crate::plan::options::patch::tests::plan;
 
 fn read(stored: Value) -> Result<Plan, String> {
     serde_json::from_value(stored).map_err(|error| error.to_string())

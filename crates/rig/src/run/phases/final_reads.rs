@@ -12,10 +12,10 @@ use workloads::{ClientSet, RecordVerifier};
 
 use super::Run;
 use crate::process::exit::Failure;
-use crate::run::discovery::Adapted;
-use crate::run::disks;
-use crate::run::read_back::ReadBack;
-use crate::run::recovery::Recovery;
+use crate::run::finish::disks;
+use crate::run::finish::read_back::ReadBack;
+use crate::run::finish::recovery::Recovery;
+use crate::run::start::discovery::Adapted;
 
 /// Timeout for writing one record to each partition of a healed cluster, including retries.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(60);

@@ -17,11 +17,11 @@ use workloads::{RecordVerifier, lasting_mix_topics};
 
 use super::Run;
 use crate::process::quoting::sanitized;
-use crate::run::hidden_losses::{sample_offsets, sampled_groups};
-use crate::run::observer::{Observer, ProbeMethod, ProbeRequests, watch_cpu_contention};
-use crate::run::reactions::Reactions;
-use crate::run::starvation::watch_starvation;
-use crate::run::transactions;
+use crate::run::finish::hidden_losses::{sample_offsets, sampled_groups};
+use crate::run::observe::observer::{Observer, ProbeMethod, ProbeRequests, watch_cpu_contention};
+use crate::run::observe::reactions::Reactions;
+use crate::run::observe::starvation::watch_starvation;
+use crate::run::observe::transactions;
 
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -4,7 +4,7 @@ use cluster::{NodeName, NodeSpec, Role};
 use tempfile::TempDir;
 
 use super::manifest::{FILE, Manifest, PLACEHOLDERS};
-use crate::plan::system::{parse_system, system_text};
+use crate::plan::nodes::system::{parse_system, system_text};
 use crate::plan::{ClusterPlan, Plan};
 
 fn directory(manifest: &str) -> TempDir {

@@ -9,10 +9,10 @@ use super::{
     ALWAYS, F, Injected, L, MAX_AWAITED_LAG_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS,
     heartbeats, replication,
 };
-use crate::partition::PartitionKind::BrokerOnly;
+use crate::nodes::partition::PartitionKind::BrokerOnly;
+use crate::nodes::selector::Selector;
 use crate::program::condition::Condition::{Intercepted, IsrHas, LeaderIsNot};
-use crate::selector::Selector;
-use crate::steps::NodeFault::{Kill, Pause};
+use crate::program::constructors::NodeFault::{Kill, Pause};
 
 pub(super) const RECIPES: &[Recipe] = &[
     Recipe {

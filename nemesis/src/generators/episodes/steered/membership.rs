@@ -12,10 +12,10 @@ use super::{
     ALWAYS, F, L, MAX_AWAITED_LAG_MS, REACTION_MS, RETRY_MS, Recipe, Steered, WRITES_MS,
     replication,
 };
+use crate::nodes::selector::Selector::Controllers;
 use crate::program::condition::Condition::{Alive, CatchesUp, IsrHas, IsrLacks, LeaderIs};
+use crate::program::constructors::NodeFault::{Kill, Stop};
 use crate::program::step::Action;
-use crate::selector::Selector::Controllers;
-use crate::steps::NodeFault::{Kill, Stop};
 
 /// Time allowed for a fast node to commit records that wait for no timeout.
 const FAST_COMMIT_MS: u64 = 1_500;

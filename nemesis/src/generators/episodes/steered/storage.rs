@@ -10,11 +10,11 @@ use super::super::faults::{Nodes as _, block, on, requests};
 use super::{
     ALWAYS, REACTION_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS, heartbeats, replication,
 };
-use crate::partition::PartitionKind::ClientsFromLeader;
+use crate::nodes::partition::PartitionKind::ClientsFromLeader;
+use crate::nodes::selector::Selector::Clients;
 use crate::program::condition::Condition::{Alive, IsrHas, IsrIs, LeaderIsNot, Respond};
+use crate::program::constructors::NodeFault::{Kill, LoseTail, Stop};
 use crate::program::step::Action;
-use crate::selector::Selector::Clients;
-use crate::steps::NodeFault::{Kill, LoseTail, Stop};
 
 /// Time in which TCP resumes after a short network partition, and a producer follows a redirection.
 const RECONNECTION_MS: u64 = 1_800;
@@ -32,14 +32,16 @@ pub(super) const RECIPES: &[Recipe] = &[
         applies: ALWAYS,
         build: truncated_leader_is_elected_again,
     },
-    Recipe {
-        name: "leader fails during a reassignment",
-        aims: &[S::FollowerCatchingUp, S::BelowMinIsr],
-        // Without spare brokers, a partition must first give up a replica.
-        applies: |config, _| config.min_isr < config.replicas,
-        build: leader_fails_during_reassignment,
-    },
 ];
+
+/// The recipes in which a replica is deleted, and copies its whole log again.
+pub(super) const COPYING_RECIPES: &[Recipe] = &[Recipe {
+    name: "leader fails during a reassignment",
+    aims: &[S::FollowerCatchingUp, S::BelowMinIsr],
+    // Without spare brokers, a partition must first give up a replica.
+    applies: |config, _| config.min_isr < config.replicas,
+    build: leader_fails_during_reassignment,
+}];
 
 /// `L` becomes the last member of every ISR, and must not commit the records that only it has (R19).
 /// It crashes, loses committed records if the cluster promises to survive that, and returns first. It

@@ -19,8 +19,8 @@ use super::{
     heartbeats, replication,
 };
 use crate::program::condition::Condition::{Fenced, Intercepted, IsrHas, LeaderIs};
+use crate::program::constructors::NodeFault::{Kill, Stop};
 use crate::program::step::Action;
-use crate::steps::NodeFault::{Kill, Stop};
 
 /// The time that separates a sample from what follows it.
 const SAMPLED_MS: u64 = 250;

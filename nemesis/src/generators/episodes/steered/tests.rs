@@ -1,4 +1,4 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rand::SeedableRng as _;
 
@@ -97,8 +97,9 @@ fn cycle_aims_at_every_risky_state_with_distinct_episodes() {
     let steps = cycle(&config(3), true).steps;
     let names: Vec<_> = steps.iter().filter_map(Step::block_name).collect();
     assert_eq!(BTreeSet::from_iter(&names).len(), names.len());
-    let mut aims: Vec<_> = steps.iter().filter_map(Step::aims).collect();
-    aims.truncate(names.len() - COMBINATIONS_PER_CYCLE);
+    let of_recipes = steps.iter().filter(|it| !it.to_string().contains("named combination"));
+    let aims: Vec<_> = of_recipes.filter_map(Step::aims).collect();
+    assert_eq!(aims.len(), names.len() - COMBINATIONS_PER_CYCLE);
     assert_eq!(BTreeSet::from_iter(&aims).len(), aims.len());
     let of_cluster = RiskyState::ALL.iter().filter(|it| it.is_of_replication());
     assert_eq!(BTreeSet::from_iter(&aims.concat()), of_cluster.collect());
@@ -142,8 +143,13 @@ fn episode_that_loses_data_crashes_no_other_node_and_every_move_is_undone() {
         let faults: Vec<_> = episode.iter().filter_map(Step::fault).collect();
         let crashes = faults.iter().filter(|it| it.has_effect(history::Effect::Crash)).count();
         assert!(!faults.contains(&FaultKind::LOSE_TAIL) || crashes == 1);
-        let last_move = episode.iter().rfind(|it| matches!(it.action, Action::Reassign(..)));
-        assert!(last_move.is_none_or(|it| it.to_string() == "try reassign t-0 to L,F,G"));
+        let last_moves = episode.iter().filter_map(|it| match &it.action {
+            Action::Reassign(partition, _) => Some((partition, it.to_string())),
+            _ => None,
+        });
+        for (partition, step) in last_moves.collect::<BTreeMap<_, _>>() {
+            assert_eq!(step, format!("try reassign {partition} to L,F,G"));
+        }
     }
     let removes_replica = |min_isr| {
         let program = all_cycles(&EpisodeConfig { min_isr, ..config(3) });
@@ -152,6 +158,22 @@ fn episode_that_loses_data_crashes_no_other_node_and_every_move_is_undone() {
             .any(|it| matches!(it, Action::Reassign(_, replicas) if replicas.len() < 3))
     };
     assert!(removes_replica(2) && !removes_replica(3));
+}
+
+#[test]
+fn busy_partition_gives_up_a_replica_only_in_the_first_episodes() {
+    let steps = all_cycles(&config(3)).steps;
+    let shrunk = |episode: &[Step]| {
+        episode.iter().find_map(|it| match &it.action {
+            Action::Reassign(partition, replicas) if replicas.len() < 3 => Some(partition.clone()),
+            _ => None,
+        })
+    };
+    let shrunk: Vec<_> = steps.chunk_by(|_, next| next.aims().is_none()).map(shrunk).collect();
+    let early = shrunk.iter().take_while(|it| **it == Some(Key::new("t", 0))).count();
+    assert!((1..=1 + COMBINATIONS_PER_CYCLE).contains(&early), "{shrunk:?}");
+    let later: BTreeSet<_> = shrunk[early..].iter().flatten().collect();
+    assert_eq!(later, [&Key::new("t", 2)].into());
 }
 
 #[test]

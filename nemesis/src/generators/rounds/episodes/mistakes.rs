@@ -16,13 +16,13 @@ use rand::seq::SliceRandom as _;
 
 use super::super::{RoundConfig, numbered, selectors};
 use super::{Active, Builder, Outage, REPLICAS, Recipe};
-use crate::catalog::FaultKind;
+use crate::faults::FaultKind;
 use crate::generators::episodes::steered::Aim;
+use crate::nodes::selector::Selector::Controllers;
 use crate::program::condition::Condition;
+use crate::program::constructors::NodeFault::{self, Kill, ReformatController, ReplaceDisk, Stop};
+use crate::program::constructors::{InterceptArgs, intercept, remove_directory, remove_segment};
 use crate::program::step::{Acks, Action};
-use crate::selector::Selector::Controllers;
-use crate::steps::NodeFault::{self, Kill, ReformatController, ReplaceDisk, Stop};
-use crate::steps::{InterceptArgs, intercept, remove_directory, remove_segment};
 
 const OF_MAINTENANCE: &[S] = &[S::ControlledShutdown, S::BelowMinIsr, S::ElectedAfterRestart];
 pub(in super::super) const REMOVED_DIRECTORY: Aim =

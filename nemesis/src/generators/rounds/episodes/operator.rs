@@ -7,11 +7,11 @@ use rand::RngExt as _;
 
 use super::super::{Stage, numbered, selectors};
 use super::{Builder, OVERLAP_MS, Outage, Recipe};
-use crate::catalog::FaultKind;
-use crate::fault_step::FaultStep;
+use crate::faults::FaultKind;
+use crate::nodes::selector::Selector;
+use crate::program::constructors::{NodeFault, remote_store};
+use crate::program::fault_step::FaultStep;
 use crate::program::step::{Action, Step};
-use crate::selector::Selector;
-use crate::steps::{NodeFault, remote_store};
 
 /// Failure, and delays below and above the timeouts of a remote Fetch and of a lane's request.
 const REMOTE_DELAYS_MS: [Option<u64>; 6] = [None, None, None, Some(100), Some(1_000), Some(3_000)];

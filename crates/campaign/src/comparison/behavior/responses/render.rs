@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use report::document::Document;
 use report::page::url_path;
 use report::table::{Format, Table, Text};
-use rig::run::store::near;
+use rig::store::near;
 
 use super::super::outcome::Outcome;
 use super::groups::{Group, Responses, Shrunk};

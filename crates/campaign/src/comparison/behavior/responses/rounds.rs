@@ -48,7 +48,7 @@ mod tests {
             let round =
                 &compared_rounds(1, 0, CommonShape { max_brokers, has_replication }).unwrap()[0];
             assert_eq!((round.cluster.brokers, round.plain_lanes), expected);
-            round.plan(&rig::plan::patch::PlanPatch::default()).unwrap();
+            round.plan(&rig::plan::options::patch::PlanPatch::default()).unwrap();
         }
     }
 }

@@ -9,7 +9,7 @@ use history::History;
 use history::lane::{ApiVersions, LaneEvent, Request, Write};
 use rig::plan::Plan;
 use rig::process::exit::Failure;
-use rig::run::store::RunDir;
+use rig::store::RunDir;
 
 use super::super::deliberate::Deliberate;
 use super::super::side::{Side, names};

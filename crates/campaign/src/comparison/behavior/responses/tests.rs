@@ -1,5 +1,5 @@
 use history::lane::{LanePlan, Response, ResponseBody, Step, StepResponses};
-use rig::plan::patch::PlanPatch;
+use rig::plan::options::patch::PlanPatch;
 use serde_json::{Value as Json, json};
 
 use super::super::deliberate::Deliberate;
