@@ -1,18 +1,21 @@
 //! The latest applied entries, which the admin listener serves. They are kept in memory, so that a
-//! snapshot does not remove them before an observer has read them.
+//! snapshot does not remove them before an observer has read them. A restart replays only the entries
+//! after the newest snapshot, so each snapshot also carries the last few before it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use replication::metadata::{BrokerRegistration, Image, Record, Resource};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::entry::Entry;
 
 /// The number of entries and records above which the oldest entries are dropped.
 const MAX_ITEMS: usize = 8192;
+/// The same for a snapshot. It covers what a controller commits between two polls of an observer.
+const MAX_SNAPSHOT_ITEMS: usize = 512;
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct AppliedEntry {
     index: i64,
     term: u64,
@@ -25,9 +28,13 @@ impl AppliedEntry {
         records.retain(|it| !matches!(it, Record::Setting { resource: Resource::User(_), .. }));
         Self { index, term, records }
     }
+
+    fn items(&self) -> usize {
+        1 + self.records.len()
+    }
 }
 
-/// Applied entries by index. An installed snapshot leaves a gap.
+/// Applied entries by index. An installed snapshot can leave a gap.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
     entries: VecDeque<Arc<AppliedEntry>>,
@@ -35,14 +42,30 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    pub(super) fn push(&mut self, entry: AppliedEntry) {
+    /// Appends `entry`, unless the journal already has it or a later one.
+    pub(super) fn push(&mut self, entry: Arc<AppliedEntry>) {
+        if self.entries.back().is_some_and(|last| last.index >= entry.index) {
+            return;
+        }
         while self.items > MAX_ITEMS
             && let Some(oldest) = self.entries.pop_front()
         {
-            self.items -= 1 + oldest.records.len();
+            self.items -= oldest.items();
         }
-        self.items += 1 + entry.records.len();
-        self.entries.push_back(Arc::new(entry));
+        self.items += entry.items();
+        self.entries.push_back(entry);
+    }
+
+    /// Returns the entries that a snapshot carries, oldest first.
+    pub(super) fn recent(&self) -> Vec<Arc<AppliedEntry>> {
+        let mut items = 0;
+        let fits = |entry: &&Arc<AppliedEntry>| {
+            let has_room = items < MAX_SNAPSHOT_ITEMS;
+            items += entry.items();
+            has_room
+        };
+        let count = self.entries.iter().rev().take_while(fits).count();
+        self.entries.range(self.entries.len() - count..).cloned().collect()
     }
 
     pub(super) fn since(&self, index: i64) -> Vec<Arc<AppliedEntry>> {
@@ -90,9 +113,10 @@ mod tests {
         let records = vec![Record::Setting { resource, name: String::new(), value: None }];
         let mut journal = Journal::default();
         for index in 0..10_000 {
-            journal.push(AppliedEntry::new(index, 1, Entry { records: records.clone() }));
+            journal.push(AppliedEntry::new(index, 1, Entry { records: records.clone() }).into());
         }
         assert_eq!(journal.since(0).len(), MAX_ITEMS + 1);
+        assert_eq!(journal.recent().len(), MAX_SNAPSHOT_ITEMS);
         let latest = journal.since(9_999);
         assert!(matches!(&latest[..], [it] if it.index == 9_999 && it.records.is_empty()));
     }

@@ -31,6 +31,9 @@ pub(super) type Raft = openraft::Raft<Types, Machine>;
 struct Stored {
     meta: SnapshotMeta,
     state: Metadata,
+    /// The last applied entries, for the journal.
+    #[serde(default)]
+    recent: Vec<Arc<AppliedEntry>>,
 }
 
 /// The state machine, shared between clones.
@@ -202,6 +205,7 @@ impl Inner {
         self.state = Arc::new(stored.state);
         self.applied = stored.meta.last_log_id;
         self.membership = stored.meta.last_membership.clone();
+        stored.recent.into_iter().for_each(|entry| self.journal.push(entry));
         self.newest = Some((stored.meta, bytes));
         self.publish();
     }
@@ -221,7 +225,8 @@ impl Inner {
         };
         let was_applied = self.apply(entry);
         records.retain(|_| was_applied.0);
-        self.journal.push(AppliedEntry::new(index_of(self.applied), term, Entry { records }));
+        let applied = AppliedEntry::new(index_of(self.applied), term, Entry { records });
+        self.journal.push(applied.into());
         was_applied
     }
 
@@ -261,7 +266,7 @@ impl RaftSnapshotBuilder<Types> for Machine {
                 last_log_id: inner.applied,
                 last_membership: inner.membership.clone(),
             };
-            Stored { meta, state: Metadata::clone(&inner.state) }
+            Stored { meta, state: Metadata::clone(&inner.state), recent: inner.journal.recent() }
         };
         let (meta, bytes) = self.store(stored).await?;
         info!(index = index_of(meta.last_log_id), bytes = bytes.len(), "created metadata snapshot");
@@ -302,10 +307,10 @@ impl RaftStateMachine<Types> for Machine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, bytes: Vec<u8>) -> io::Result<()> {
         let stored: Stored = serde_json::from_slice(&bytes)?;
-        let state = stored.state.clone();
+        let (state, recent) = (stored.state.clone(), stored.recent.clone());
         self.store(Stored { meta: meta.clone(), ..stored }).await?;
         info!(index = index_of(meta.last_log_id), "installed metadata snapshot of the leader");
-        self.lock().take(Stored { meta: meta.clone(), state }, bytes);
+        self.lock().take(Stored { meta: meta.clone(), state, recent }, bytes);
         Ok(())
     }
 

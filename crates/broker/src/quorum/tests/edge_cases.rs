@@ -86,6 +86,26 @@ async fn startup_loads_newest_snapshot() {
     assert_eq!(begins_with().await, Some(10));
 }
 
+/// An observer may not have read the last entries before every node stopped.
+#[tokio::test]
+async fn entries_before_a_snapshot_are_served_after_a_restart_and_an_installation() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [mut leader, mut follower] = dirs.each_ref().map(|dir| Machine::open(dir.path()).unwrap());
+    let entry = |next| EntryPayload::Normal(Proposal { term: 1, entry: ids_to(next) });
+    apply(&mut follower, 1, entry(1)).await;
+    for index in 1..=3 {
+        apply(&mut leader, index, entry(index.cast_signed())).await;
+    }
+    let built = leader.build_snapshot().await.unwrap();
+    follower.install_snapshot(&built.meta, built.snapshot).await.unwrap();
+    let served = |machine: &Machine| serde_json::json!(machine.applied_since(Some(0)).1);
+    assert_eq!(served(&leader).as_array().unwrap().len(), 3);
+    let restarted = dirs.each_ref().map(|dir| Machine::open(dir.path()).unwrap());
+    for machine in restarted.iter().chain([&follower]) {
+        assert_eq!(served(machine), served(&leader));
+    }
+}
+
 /// Restarts all nodes after a snapshot and returns true if they elect a leader.
 async fn has_a_leader_after_a_restart() -> bool {
     let cluster = Cluster::start().await;
