@@ -16,7 +16,7 @@ use crate::known::KnownIssues;
 use crate::migrate::BISECTION;
 use crate::result::bisection::{Search, Step, Trial};
 use crate::result::{Attempt, Finding, Rate, RunRecord, Target};
-use crate::runner::{Runner, cpus, default_jobs, expecting_job, repeat_on, strip};
+use crate::runner::{Concurrency, Runner, expecting_job, repeat_on, strip};
 use crate::stored_file;
 use diagnosis::DefectId;
 
@@ -63,7 +63,8 @@ pub async fn bisect(
         match search.next() {
             Step::Try(position) if !interrupts.is_stopped() => {
                 let dir = dir.join(format!("build-{}", position + 1));
-                let (max_attempts, jobs) = (options.max_attempts, options.jobs);
+                let (max_attempts, jobs) =
+                    (options.max_attempts, Concurrency::of_flag(options.jobs));
                 let known = KnownIssues::default();
                 let batch =
                     Batch { subject, max_attempts, jobs, known, deadline: None, interrupts };
@@ -91,8 +92,7 @@ fn earlier_rate(dir: &Path, key: &str) -> Result<Rate, Failure> {
 pub(crate) struct Batch<'a> {
     pub(crate) subject: &'a Subject,
     pub(crate) max_attempts: u32,
-    /// By default it depends on the system.
-    pub(crate) jobs: Option<usize>,
+    pub(crate) jobs: Concurrency,
     /// The runner diagnoses findings only if it has known issues, of which there may be none.
     pub(crate) known: KnownIssues,
     /// The attempts that it stops do not count.
@@ -122,7 +122,7 @@ impl Batch<'_> {
                 return Ok(Vec::new());
             }
         };
-        let jobs = self.jobs.unwrap_or_else(|| default_jobs(plan.cluster.system).min(cpus()));
+        let jobs = self.jobs.on(plan.cluster.system);
         let numbers = (trial.attempts() + 1..=self.max_attempts).take(jobs);
         let batch =
             numbers.map(|number| Ok((number, expecting_job(&plan, dir.join(number.to_string()))?)));

@@ -35,7 +35,7 @@ use crate::migrate::FOLLOW_UP;
 use crate::result::bisection::{Conclusion, Step};
 use crate::result::{Finding, LOST_WRITE, Target, command_line};
 use crate::run_findings::all_findings;
-use crate::runner::write_file;
+use crate::runner::{Concurrency, write_file};
 use crate::stored_file;
 
 const FILE: &str = "follow-up.json";
@@ -272,6 +272,7 @@ impl<'a> Inquiry<'a> {
             (*self.request, &self.followed);
         let (mut follow_up, owner) =
             (self.follow_up.clone(), &Running { inquiry: self, interrupts });
+        let jobs = Concurrency::of_flag(jobs);
         let turn =
             Turn { owner, followed, jvm_options, jobs, end: None, deadline: None, interrupts };
         while turn.take(&mut follow_up, Stage::Shrinking).await? {}

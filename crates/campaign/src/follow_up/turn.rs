@@ -18,7 +18,7 @@ use crate::findings::{FollowUp, Located, MAX_ATTEMPTS, Stage, Task, Tried, Which
 use crate::known::KnownIssues;
 use crate::result::bisection::Trial;
 use crate::result::{RunRecord, Target};
-use crate::runner::{compress, strip};
+use crate::runner::{Concurrency, compress, strip};
 
 /// A shorter turn would not complete one attempt of `shrink`.
 const MIN_SHRINK_TIME: Duration = Duration::from_secs(15);
@@ -65,8 +65,7 @@ pub(crate) struct Turn<'a, O> {
     pub(crate) owner: &'a O,
     pub(crate) followed: &'a Followed,
     pub(crate) jvm_options: &'a [String],
-    /// The number of concurrent attempts. By default it depends on the system.
-    pub(crate) jobs: Option<usize>,
+    pub(crate) jobs: Concurrency,
     /// No task starts after this.
     pub(crate) end: Option<Instant>,
     /// An attempt may outlast the turn, but not this.
@@ -210,6 +209,7 @@ impl<O: Owner> Turn<'_, O> {
         let budget = wanted.clamp(MIN_SHRINK_TIME, available);
         info!("{}: looking for a short test (limit: {} s)", self.followed.name, budget.as_secs());
         let Self { followed, jvm_options, jobs, .. } = *self;
+        let jobs = jobs.as_flag(followed.plan.as_ref().ok().map(|it| it.cluster.system));
         let shrinking = Shrinking { followed, system, jvm_options, budget, jobs };
         let violation = self.owner.violation(follow_up);
         match shrinking.run(follow_up, violation, self.interrupts).await {

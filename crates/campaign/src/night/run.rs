@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use checkers::Class;
 use report::figures::Figures;
-use rig::plan::nodes::system::SystemKind;
 use rig::plan::syntax::durations::as_millis;
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
@@ -29,7 +28,7 @@ use crate::directories::subdirectories;
 use crate::findings::{Register, Tracked};
 use crate::result::{Assessment, Evidence, Finding, Outcome, RunRecord, command_line, labels};
 use crate::rounds::{Goal, Search, last_round};
-use crate::runner::{Archive, Job, Runner, Shard, Timeout, default_jobs};
+use crate::runner::{Archive, Job, Runner, Shard, Timeout, weight};
 
 /// The minimum free disk space required to start a run. A run can use several hundred MB.
 const MIN_FREE_BYTES: u64 = 2 << 30;
@@ -59,10 +58,8 @@ pub struct Night {
 }
 
 impl Night {
-    /// `--jobs` is measured in runs of the in-repo broker, so a run of a more expensive system occupies
-    /// several slots.
     pub(super) fn weight_of(&self, case: &TestCase) -> usize {
-        (default_jobs(SystemKind::Highwater) / default_jobs(case.system_kind())).clamp(1, self.jobs)
+        weight(case.system_kind(), self.jobs)
     }
 
     pub fn agenda(&self) -> Agenda {

@@ -24,7 +24,7 @@ use crate::findings::{
 use crate::follow_up::{Followed, KeptBuilds, Owner, Turn, remove, verified};
 use crate::known::KnownIssues;
 use crate::result::{Finding, Outcome, RunRecord, Target};
-use crate::runner::{compress, cpus, strip};
+use crate::runner::{Concurrency, compress, strip};
 
 pub(super) struct FindingTurn<'a> {
     pub(super) results: &'a Path,
@@ -76,9 +76,7 @@ impl FindingTurn<'_> {
             owner: &Repeating { turn: self, first, run: follow_up.run.clone() },
             followed: &followed,
             jvm_options: own.map_or(&[], |it| &it.cluster.jvm_options),
-            jobs: Some(
-                (self.night.jobs / own.map_or(1, |it| self.night.weight_of(it))).min(cpus()),
-            ),
+            jobs: Concurrency::Slots(self.night.jobs),
             end: Some(self.end),
             deadline: Some(self.deadline),
             interrupts,

@@ -114,3 +114,56 @@ pub fn cpus() -> usize {
 pub fn default_jobs(system: SystemKind) -> usize {
     (100 * cpus()).div_ceil(system.tuning().cpu_percent)
 }
+
+/// Returns how many of a night's `slots` a run of `system` occupies. A slot is a run of the in-repo broker.
+pub(crate) fn weight(system: SystemKind, slots: usize) -> usize {
+    (default_jobs(SystemKind::Highwater) / default_jobs(system)).clamp(1, slots)
+}
+
+/// How many attempts to repeat a failure run at once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Concurrency {
+    /// As many as the host sustains.
+    Default,
+    Attempts(usize),
+    /// As many as fit into a night's slots. A baseline can be heavier than the system that failed.
+    Slots(usize),
+}
+
+impl Concurrency {
+    pub(crate) fn of_flag(jobs: Option<usize>) -> Self {
+        jobs.map_or(Self::Default, Self::Attempts)
+    }
+
+    /// Returns the number of attempts on `system`.
+    pub(crate) fn on(self, system: SystemKind) -> usize {
+        match self {
+            Self::Default => default_jobs(system).min(cpus()),
+            Self::Attempts(count) => count,
+            Self::Slots(slots) => (slots / weight(system, slots)).min(cpus()),
+        }
+    }
+
+    /// Returns the `--jobs` of `shrink`, which has its own default. An unknown system gets one.
+    pub(crate) fn as_flag(self, system: Option<SystemKind>) -> Option<usize> {
+        match self {
+            Self::Default => None,
+            Self::Attempts(count) => Some(count),
+            Self::Slots(_) => Some(system.map_or(1, |it| self.on(it))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kafka_takes_several_slots_but_only_one_of_the_requested_attempts() {
+        let counts = |it: Concurrency| SystemKind::ALL.map(|system| (system, it.on(system)));
+        for (system, count) in counts(Concurrency::Slots(2)) {
+            assert_eq!(count, if system == SystemKind::Kafka { 1 } else { cpus().min(2) });
+        }
+        assert!(counts(Concurrency::Attempts(3)).iter().all(|(_, count)| *count == 3));
+    }
+}
