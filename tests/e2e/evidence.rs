@@ -9,6 +9,8 @@ use std::thread;
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::needs::failures;
+
 /// Number of trailing lines printed from each log.
 const LAST_LINES: usize = 15;
 
@@ -51,6 +53,9 @@ impl Drop for TestDir {
         if let Some(test_dir) = self.0.take().filter(|_| thread::panicking()) {
             let path = test_dir.keep();
             eprintln!("{}", printed(&path));
+            for check in checks_not_passed(&path) {
+                failures::note(&check);
+            }
         }
     }
 }
@@ -68,18 +73,25 @@ fn printed(test_dir: &Path) -> String {
         let last = &lines[lines.len().saturating_sub(LAST_LINES)..];
         let _ = write!(text, "\n--- {}\n{}", log.display(), last.join("\n"));
     }
-    let verdict = fs::read(test_dir.join("latest/verdict.json")).unwrap_or_default();
-    let verdict: Value = serde_json::from_slice(&verdict).unwrap_or_default();
-    for (id, check) in verdict["checks"].as_object().into_iter().flatten() {
-        if check["status"] == "failed" || check["status"] == "inconclusive" {
-            let _ = write!(text, "\n--- {id}: {check}");
-        }
+    for check in checks_not_passed(test_dir) {
+        let _ = write!(text, "\n--- {check}");
     }
     let command = LAST_COMMAND.with_borrow(Clone::clone);
     if !command.is_empty() {
         let _ = write!(text, "\nagain: {command}");
     }
     text
+}
+
+/// Describes the failed and the inconclusive checks of the latest run.
+fn checks_not_passed(test_dir: &Path) -> Vec<String> {
+    let verdict = fs::read(test_dir.join("latest/verdict.json")).unwrap_or_default();
+    let verdict: Value = serde_json::from_slice(&verdict).unwrap_or_default();
+    let checks = verdict["checks"].as_object().into_iter().flatten();
+    checks
+        .filter(|(_, check)| check["status"] == "failed" || check["status"] == "inconclusive")
+        .map(|(id, check)| format!("{id}: {check}"))
+        .collect()
 }
 
 /// Collects driver and node logs in path order. Skips symlinks such as `latest` to avoid

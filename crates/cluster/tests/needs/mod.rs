@@ -8,6 +8,7 @@
     reason = "each test binary uses only part of this harness, which prints its results"
 )]
 
+pub(crate) mod failures;
 pub(crate) mod machine;
 mod not_run;
 pub(crate) mod queue;
@@ -123,7 +124,10 @@ pub(crate) fn trial<R: Into<Ran>>(
         let _permit = Permit::acquire(&own_name);
         let started_at = Instant::now();
         let missing = needs.iter().find_map(|need| Some((*need, need.missing()?.to_owned())));
-        let ran = missing.map_or_else(|| case().into(), |(need, why)| Ran::Lacking(need, why));
+        let ran = match missing {
+            Some((need, why)) => Ran::Lacking(need, why),
+            None => failures::recording(&own_name, case).into(),
+        };
         match ran {
             Ran::Whole(result) => {
                 locked(&DURATIONS).push((started_at.elapsed(), own_name.clone()));
@@ -200,6 +204,7 @@ pub(crate) fn run_in_turns(
         if let Err(error) = not_run.save(env!("CARGO_CRATE_NAME")) {
             println!("cannot save the list of skipped tests: {error}");
         }
+        failures::print();
     }
     conclusion.exit()
 }
