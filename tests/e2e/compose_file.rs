@@ -151,7 +151,8 @@ fn isolation() {
 
     let script = "--nemesis-script=1s partition n1 from n2,n3 on brokers as p; 2s kill all as k; \
                   3s heal k; 5s heal p; 6s partition n2 from clients as c; 7s heal c";
-    let (code, text) = team.spawn(&results, &["test", "--time-limit=8s", script]).wait();
+    let (code, text) =
+        team.spawn(&results, &["test", "--rate=100", "--time-limit=8s", script]).wait();
     assert_eq!(code, Some(0), "{text}");
     assert!(text.contains("n1 is c, n2 is b, n3 is a, n4 is controller"), "{text}");
     let verdict = json(results.path(), "verdict.json");

@@ -24,11 +24,12 @@ pub(crate) fn valid_and_recheck_agrees(system: &str, backend: &str) {
     // paused node may never lead again, so the first probes, which are due by 1.5 s, come before.
     let script = "3s pause leader as p; 10s heal p; 12s kill leader as k; 19s heal k; \
                   21s partition clients-from-leader as c; 28s heal c";
-    let run = Running::start(
-        system,
-        results.path(),
-        &["--backend", backend, "--time-limit", "29s", "--nemesis-script", script],
-    );
+    // A verdict needs most writes without a fault to succeed. The script leaves few such seconds, and
+    // cold JVMs on a slow host time out the first ones.
+    let warm_up = if system == "kafka" { "--warm-up=10s" } else { "--warm-up=0s" };
+    let load = ["test", "--seed=5", "--rate=100", "--time-limit=29s", warm_up];
+    let flags = ["--system", system, "--backend", backend, "--nemesis-script", script];
+    let run = Running::spawn(results.path(), &[&load[..], &flags].concat());
     let (code, said_then) = run.wait();
     assert_eq!(code, Some(0), "{said_then}");
     let verdict = json(results.path(), "verdict.json");
