@@ -152,7 +152,7 @@ impl AttachArgs {
             plan.nemesis.faults.clear();
         }
         if plan.name == Plan::default().name {
-            plan.name = format!("existing-{}", plan.workload.replace(',', "-"));
+            plan.name = format!("existing-{}", plan.workload.names().collect::<Vec<_>>().join("-"));
         }
         plan.queue.consumer.group = format!("{prefix}group");
         if self.existing_topics.is_empty() {

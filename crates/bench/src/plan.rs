@@ -221,7 +221,7 @@ pub(super) mod tests {
         assert_eq!((one.label.as_str(), other.label.as_str()), ("kafka", "kafka:4.1.1"));
         let mut same = other.cluster.clone();
         same.version.clone_from(&one.cluster.version);
-        same.kafka_home.clone_from(&one.cluster.kafka_home);
+        same.build.clone_from(&one.cluster.build);
         assert_eq!(one.cluster, same);
         assert_eq!((one.cluster.brokers, one.cluster.controllers), (3, 0));
         assert_eq!(plan.measures, [Measure::Memory, Measure::Produce].into());

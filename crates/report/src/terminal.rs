@@ -98,13 +98,12 @@ fn run_header(test: &TestFile, verdict: &Verdict, is_brief: bool, all: bool) -> 
     let cluster = &plan.cluster;
     let version = test.versions.get(cluster.system.name()).unwrap_or(&cluster.version);
     // A fork usually has the version of the release.
-    let own = cluster.kafka_home.as_ref().or(cluster.program.as_ref());
-    let own = own.map_or_default(|path| format!(" from {}", path.display()));
+    let own = cluster.build.path().map_or_default(|path| format!(" from {}", path.display()));
     let system = sanitized(&match &cluster.existing {
         Some(existing) => format!("{} ({})", cluster.label(), existing.security_protocol),
         None => format!("{} {version}{own} on {}", cluster.system, cluster.backend),
     });
-    let mut workloads = plan.workload_names();
+    let mut workloads: Vec<_> = plan.workload.names().collect();
     workloads.retain(|name| !verdict.checks.contains_key(&[OMITTED_PREFIX, name].concat()));
     let _ = writeln!(
         report,

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use campaign::{plan_job, repeat};
 use report::terminal::run_report;
 use rig::plan::Plan;
-use rig::plan::nodes::system::SystemKind;
+use rig::plan::nodes::system::{BuildSource, SystemKind};
 use rig::process::console::{Console, print};
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
@@ -232,8 +232,7 @@ fn summary(result: &ScenarioResult, plan: &Plan) -> String {
     let ScenarioResult { scenario, system, expected, outcome, .. } = result;
     // The kind alone would blame a user's build on the stock system.
     let cluster = &plan.cluster;
-    let is_own_build =
-        cluster.program.is_some() || cluster.kafka_home.is_some() || cluster.kafka_image.is_some();
+    let is_own_build = cluster.build != BuildSource::Release;
     let system = if is_own_build { sanitized(&cluster.system_value()) } else { system.to_string() };
     match outcome {
         Outcome::AsExpected => {
@@ -341,7 +340,7 @@ mod tests {
         let (system, outcome) = (plan.cluster.system, Outcome::AsExpected);
         let result = ScenarioResult { scenario: name, system, expected, outcome, run: None };
         assert_eq!(summary(&result, &plan), "calm on highwater: as expected (valid)");
-        plan.cluster.program = Some("/builds/fork".into());
+        plan.cluster.build = BuildSource::Executable("/builds/fork".into());
         assert_eq!(summary(&result, &plan), "calm on highwater@/builds/fork: as expected (valid)");
     }
 }

@@ -172,7 +172,7 @@ fn assert_same_plan(of: &str, now: &Plan, mut then: Value) {
             names.extend(["log", "groups", "admin", "conformance"]);
         }
         names.extend((take("", "compare_after_restart") == true).then_some("restart"));
-        assert_eq!(BTreeSet::from_iter(now.workload_names()), names, "{of}");
+        assert_eq!(now.workload.names().collect::<BTreeSet<_>>(), names, "{of}");
         let codecs = [
             take("/queue/producer", "compression"),
             take("/queue/producer/extra", "compression.type"),

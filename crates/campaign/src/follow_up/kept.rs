@@ -64,7 +64,7 @@ pub(crate) struct Current<'a> {
 
 impl Current<'_> {
     fn can_be_kept(&self) -> bool {
-        self.cluster.kafka_image.is_some() || !self.build.files_to_copy().is_empty()
+        self.cluster.build.image().is_some() || !self.build.files_to_copy().is_empty()
     }
 }
 
@@ -241,7 +241,8 @@ mod tests {
             let program = self.0.path().join("broker");
             fs::write(&program, format!("{number:0100}")).unwrap();
             fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
-            let cluster = ClusterPlan { program: Some(program), ..ClusterPlan::default() };
+            let build = rig::plan::nodes::system::BuildSource::Executable(program);
+            let cluster = ClusterPlan { build, ..ClusterPlan::default() };
             let build = Build::installed(&cluster).unwrap();
             let current =
                 [Current { system: "highwater@./broker", cluster: &cluster, build: &build }];

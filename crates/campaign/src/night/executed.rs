@@ -18,7 +18,7 @@ pub(super) fn is_covered_by_default(case: &TestCase) -> bool {
     let is_open = case.flags.as_ref().is_some_and(|it| it.patch.cluster.coverage.is_none());
     is_open
         && case.cluster.system == SystemKind::Kafka
-        && case.cluster.kafka_image.is_none()
+        && case.cluster.build.image().is_none()
         && !case.cluster.stock_jvm
 }
 

@@ -315,8 +315,8 @@ impl File {
     fn require_software(&self, cases: &[TestCase]) -> Result<(), Failure> {
         let flags = parse_flags(&self.flags.words())?;
         for (flag, is_used) in [
-            ("kafka-home", cases.iter().any(|case| case.cluster.kafka_home.is_some())),
-            ("program", cases.iter().any(|case| case.cluster.program.is_some())),
+            ("kafka-home", cases.iter().any(|case| case.cluster.build.kafka_home().is_some())),
+            ("program", cases.iter().any(|case| case.cluster.build.program().is_some())),
         ] {
             if !is_used && flags.iter().any(|given| given.name == flag) {
                 return Err(Failure::bad_data(format!(

@@ -308,8 +308,7 @@ impl Recording<'_> {
         let is_of_mix =
             |name: &String, value: &String| LANE_BROKER_CONFIGS.contains(&(name, value));
         plan.cluster.system_config.retain(|name, value| !is_of_mix(name, value));
-        plan.workload =
-            plan.workload.split(',').filter(|it| *it != MIX).collect::<Vec<_>>().join(",");
+        plan.workload.remove(MIX);
         plan.probing.interval_ms = plan.probing.interval_ms.min(PROBE_INTERVAL_MS);
         let queue = &mut plan.queue;
         (queue.topics, queue.partitions_per_topic) = (vec![TOPIC.to_owned()], 1);

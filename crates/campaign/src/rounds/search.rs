@@ -125,7 +125,7 @@ impl Search {
         if let Some(reason) = unsupported(&cluster) {
             return Ok(Err(reason));
         }
-        let (system, image) = (cluster.system, cluster.kafka_image.as_deref());
+        let (system, image) = (cluster.system, cluster.build.image());
         let mut defaults = PlanPatch::from_flags(&run_flags(system))?;
         defaults.probing.probe_interval = Some(PROBE_INTERVAL);
         let flags =

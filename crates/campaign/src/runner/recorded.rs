@@ -56,7 +56,7 @@ pub(super) fn play(dir: &Path) -> Option<ExitStatus> {
     let stored: Value = read_json(&dir.join(PLAN_FILE)).ok()?;
     assert!(stored.get(1).is_none(), "a recorded scenario has one variant");
     let plan = Plan::deserialize(stored.pointer("/0/plan").unwrap_or(&stored)).unwrap();
-    let text = fs::read_to_string(plan.cluster.program.as_ref()?).ok()?;
+    let text = fs::read_to_string(plan.cluster.build.program()?).ok()?;
     let build: RecordedBuild = serde_json::from_str(text.strip_prefix(HEADER)?).unwrap();
     let mut counter = File::options().create(true).append(true).open(&build.counter).unwrap();
     let number = usize::try_from(counter.metadata().unwrap().len()).unwrap();

@@ -11,6 +11,7 @@ use tracing::info;
 pub use self::table::{Row, page, text};
 use rig::plan::Plan;
 use rig::plan::load::client::{ClientChoice, JavaVersion};
+use rig::plan::nodes::system::BuildSource;
 use rig::plan::options::patch::PlanPatch;
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
@@ -55,7 +56,7 @@ pub(crate) fn plan(scenario: &Scenario, bug: &Bug, version: &str) -> Result<Plan
     }
     let mut plan = scenario.plan(&flags)?;
     // `KAFKA_HOME` may hold a patched build of the release.
-    plan.cluster.kafka_home = None;
+    plan.cluster.build = BuildSource::Release;
     match scenario.expectation(&plan.cluster, &plan.client) {
         Expectation::Unsupported(reason) => Err(Failure::bad_data(reason)),
         _ => Ok(plan),

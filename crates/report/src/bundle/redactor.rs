@@ -57,8 +57,8 @@ impl Redactor {
                 self.add_config(name, secret.as_ref().map_or(value.as_str(), Secret::expose));
             }
         }
-        let upgrade = cluster.upgrade.iter().flat_map(|upgrade| &upgrade.path);
-        for path in cluster.kafka_home.iter().chain(&cluster.program).chain(upgrade) {
+        let upgrade = cluster.upgrade.iter().filter_map(|upgrade| upgrade.path.as_deref());
+        for path in cluster.build.path().into_iter().chain(upgrade) {
             self.add(&path.to_string_lossy(), PATH);
         }
         for option in cluster.jvm_options.iter().filter(|option| option.contains('/')) {

@@ -23,7 +23,7 @@ fn run_with_markers(root: &Path) -> Input {
         ]
         .map(|(name, value)| (name.to_owned(), value.to_owned())),
     );
-    plan.cluster.kafka_home = Some("/opt/my MARKER5".into());
+    plan.cluster.build = rig::plan::nodes::system::BuildSource::Directory("/opt/my MARKER5".into());
     let steps = "kill n1 # see /home/MARKER6/notes\nstart n1".to_owned();
     plan.scenario =
         Some(ScenarioPlan { name: "MARKER7".into(), steps, expected: Expectation::Valid });

@@ -97,8 +97,7 @@ fn title(test: &TestFile) -> String {
     let subject = test.plan.scenario.as_ref().map(|scenario| format!("scenario {}", scenario.name));
     let file = cluster.app.as_ref().and_then(|app| app.file.file_name());
     let subject = subject.or(file.map(|name| format!("application {}", name.display())));
-    let subject =
-        subject.unwrap_or_else(|| format!("workload {}", test.plan.workload_names().join(",")));
+    let subject = subject.unwrap_or_else(|| format!("workload {}", test.plan.workload));
     format!("{}, {subject}", software_name(cluster, test.build.as_ref()))
 }
 

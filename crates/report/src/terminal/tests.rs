@@ -47,7 +47,8 @@ fn report(verdict: &Verdict, all: bool) -> String {
 fn header_tells_a_fork_from_the_release() {
     let header = |kafka_home: Option<&str>| {
         let mut plan = Plan::default();
-        plan.cluster.kafka_home = kafka_home.map(Into::into);
+        let directory = rig::plan::nodes::system::BuildSource::Directory;
+        plan.cluster.build = kafka_home.map_or_default(|it| directory(it.into()));
         run_header(&TestFile::begin(plan, BTreeMap::new()), &verdict(0), false, false)
     };
     assert!(header(Some("/src/fork")).contains(" from /src/fork on namespaces, "));

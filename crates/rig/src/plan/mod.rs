@@ -15,7 +15,7 @@ pub mod text;
 pub(crate) mod validate;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use cluster::probe::{Placement, TopicSpec};
@@ -32,10 +32,11 @@ pub use crate::plan::expectation::Expectation;
 use crate::plan::load::client::ClientChoice;
 use crate::plan::load::final_steps::LastSteps;
 use crate::plan::load::probing::Probing;
+use crate::plan::load::workload_names::WorkloadNames;
 use crate::plan::nodes::existing::ExistingPlan;
 use crate::plan::nodes::features::{Features, UpgradePlan};
 use crate::plan::nodes::preflight;
-use crate::plan::nodes::system::{BackendKind, SystemKind};
+use crate::plan::nodes::system::{BackendKind, BuildSource, SystemKind};
 use crate::plan::options::config_file::ConfigFile;
 pub use crate::plan::portable::is_portable_config;
 pub(crate) use crate::plan::stored::BUILD_KEY;
@@ -72,10 +73,8 @@ pub struct ClusterPlan {
     /// Give the partitions different replica orders and traffic.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub varied_partitions: bool,
-    /// Path of a Kafka distribution, its archive, or a checkout.
-    pub kafka_home: Option<PathBuf>,
-    /// Kafka container image for the Docker backend.
-    pub kafka_image: Option<String>,
+    #[serde(flatten)]
+    pub build: BuildSource,
     /// Log filter for the nodes, or `None` for their default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_log: Option<String>,
@@ -104,9 +103,6 @@ pub struct ClusterPlan {
     pub existing: Option<ExistingPlan>,
     #[serde(flatten)]
     pub features: Features,
-    /// The executable with the in-repo broker, or `None` for this one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub program: Option<PathBuf>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<UpgradePlan>,
     /// The application whose instances and services run on the cluster's network.
@@ -124,8 +120,7 @@ pub struct Plan {
     /// Seed for all random choices.
     pub seed: u64,
     pub cluster: ClusterPlan,
-    /// Comma-separated workload names, such as `queue,admin`.
-    pub workload: String,
+    pub workload: WorkloadNames,
     /// Client and load parameters.
     pub queue: QueuePlan,
     #[serde(default, skip_serializing_if = "ClientChoice::is_built_in")]
@@ -286,7 +281,7 @@ impl ClusterPlan {
     /// Returns the reason why this cluster cannot get `fault` on this host.
     pub(crate) fn unavailable(&self, fault: FaultKind) -> Option<String> {
         self.lacks_for(fault).map(|lacking| format!("it needs {lacking}")).or_else(|| {
-            let (needs, image) = (fault.spec().needs, self.kafka_image.as_deref());
+            let (needs, image) = (fault.spec().needs, self.build.image());
             preflight::fault_prerequisite(needs, self.system, self.backend, image)
                 .err()
                 .map(|it| it.message)
@@ -297,9 +292,7 @@ impl ClusterPlan {
         Software {
             version: &self.version,
             backend: self.backend,
-            program: self.program.as_deref(),
-            kafka_home: self.kafka_home.as_deref(),
-            kafka_image: self.kafka_image.as_deref(),
+            build: &self.build,
             tiered_storage: self.features.tiered_storage,
             remote_faults: self.has_remote_faults(),
             failpoints: self.failpoints,
@@ -336,8 +329,7 @@ impl Default for ClusterPlan {
             stock_jvm: false,
             fixed_placement: false,
             varied_partitions: false,
-            kafka_home: None,
-            kafka_image: None,
+            build: BuildSource::Release,
             node_log: None,
             jvm_options: Vec::new(),
             build_label: None,
@@ -348,7 +340,6 @@ impl Default for ClusterPlan {
             coverage: false,
             existing: None,
             features: Features::default(),
-            program: None,
             upgrade: None,
             app: None,
         }
@@ -364,7 +355,7 @@ impl Default for Plan {
             name: "highwater-queue".to_owned(),
             seed: fresh_seed(),
             cluster: ClusterPlan::default(),
-            workload: "queue".to_owned(),
+            workload: WorkloadNames::from_iter([registry::QUEUE]),
             queue: QueuePlan { producer, ..QueuePlan::default() },
             client: ClientChoice::default(),
             vary_records: None,
@@ -413,21 +404,7 @@ impl Plan {
 
     /// Returns the workloads that run beside `queue`.
     pub fn workloads(&self) -> Vec<&'static dyn Workload> {
-        registry::select(&self.workload_names())
-    }
-
-    /// Returns the names in [`Self::workload`].
-    pub fn workload_names(&self) -> Vec<&str> {
-        self.workload.split(',').collect()
-    }
-
-    /// Appends those of `names` that the plan lacks.
-    pub(crate) fn add_workloads(&mut self, names: &[&str]) {
-        for name in names {
-            if !self.workload_names().contains(name) {
-                self.workload = format!("{},{name}", self.workload);
-            }
-        }
+        registry::select(&self.workload.names().collect::<Vec<_>>())
     }
 
     /// Returns the duration of the workload, including the warm-up.

@@ -84,7 +84,7 @@ mod tests {
         let mut plan = expected.clone();
         expected.client = ClientChoice::Exec(Vec::new());
         plan.client = "exec:./driver".parse().unwrap();
-        plan.cluster.kafka_home = Some("/opt/kafka".into());
+        plan.cluster.build = crate::systems::BuildSource::Directory("/opt/kafka".into());
         for name in ["sasl.password", "ssl.key.pem", "plugin.library.paths", "log.dirs", "API_KEY"]
         {
             plan.queue.producer.extra.insert(name.into(), "x".into());

@@ -33,7 +33,7 @@ fn heading(plan: &Plan) -> String {
         plan.seed
     );
     if !plan.workloads().is_empty() {
-        let _ = writeln!(text, "workload {}", plan.workload_names().join(","));
+        let _ = writeln!(text, "workload {}", plan.workload);
     }
     if !plan.client.is_built_in() {
         let _ = writeln!(text, "client {}", plan.client);

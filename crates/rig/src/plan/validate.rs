@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use cluster::NodeName;
 use cluster::probe::CoordinatorKind;
-use cluster::{NodeName, no_such};
 use history::{Capability, Key};
 use nemesis::{Action, NodeTarget, Program, Step, check_auxiliary_targets};
 use nemesis::{FaultKind, Known, Rhythm, Selector};
 use workloads::QueuePlan;
-use workloads::registry::{REGISTRY, with_queue};
 
 use super::app::AppPlan;
 use super::load::client::ClientChoice;
@@ -56,11 +55,11 @@ impl ClusterPlan {
                 "--controllers: {system} has no controller listener on port 9093"
             )));
         }
-        if self.kafka_image.is_some() {
+        if self.build.image().is_some() {
             self.system.check_flag(SystemFlag::KafkaImage)?;
-        }
-        if self.kafka_image.is_some() && self.backend != BackendKind::Docker {
-            return Err(Failure::usage("--kafka-image needs --backend docker"));
+            if self.backend != BackendKind::Docker {
+                return Err(Failure::usage("--kafka-image needs --backend docker"));
+            }
         }
         self.check_features().map_err(Failure::usage)?;
         check_system_settings(self.system, &self.chosen_configs())
@@ -71,10 +70,7 @@ impl ClusterPlan {
 impl Plan {
     pub(super) fn validate(&self) -> Result<(), Failure> {
         self.cluster.validate()?;
-        let known: Vec<&str> = with_queue(REGISTRY).iter().map(|it| it.name()).collect();
-        if let Some(name) = self.workload.split(',').find(|name| !known.contains(name)) {
-            return Err(Failure::usage(no_such("workload", name, known)));
-        }
+        self.workload.check().map_err(Failure::usage)?;
         self.queue.validate().map_err(|error| match flag_of(error.setting) {
             Some(flag) => Failure::usage(format!("{flag}: {}", error.reason)),
             None => Failure::usage(error.to_string()),

@@ -22,7 +22,7 @@ impl Scenario {
             "nemesis-interval" if plan.incident_interval_ms.is_some() => true,
             _ => implied.get(name) != Some(value),
         });
-        let transactional = plan.workload.split(',').filter(|name| TRANSACTIONAL.contains(name));
+        let transactional = plan.workload.names().filter(|name| TRANSACTIONAL.contains(name));
         let expected = steps.map(|it| it.expected.clone()).filter(|it| *it != Expectation::Valid);
         let mut scenario = Self {
             name: steps.map_or(&plan.name, |steps| &steps.name).clone(),

@@ -144,7 +144,7 @@ impl Scenario {
         let patch = defaults().then(&self.tables(cluster.system)).then(&given);
         let mut plan = patch.draft().map_err(blame)?;
         for name in &self.load.workloads {
-            plan.add_workloads(&[name]);
+            plan.workload.add(&[name]);
         }
         plan.plain_lanes = self.plain_lanes;
         let expected = self.expectation(&cluster, &plan.client);

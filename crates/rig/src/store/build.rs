@@ -96,9 +96,11 @@ impl Build {
 /// Names the software of `cluster`. A fork usually has the version of a release, so its name begins with
 /// its source.
 pub fn software_name(cluster: &ClusterPlan, build: Option<&Build>) -> String {
-    let path = cluster.program.as_ref().or(cluster.kafka_home.as_ref());
+    let path = cluster.build.path();
     let file = path.map(|it| it.file_name().unwrap_or(it.as_os_str()).display().to_string());
-    let Some(source) = cluster.kafka_image.clone().or(file) else { return cluster.label() };
+    let Some(source) = cluster.build.image().map(str::to_owned).or(file) else {
+        return cluster.label();
+    };
     let build = build.map_or_else(|| cluster.label(), Build::to_string);
     sanitized(&format!("{source} (own build of {build})"))
 }
@@ -136,7 +138,7 @@ mod tests {
         let build =
             Build { version: release.clone(), sha256: Some("ab".repeat(32)), ..Build::default() };
         assert_eq!(software_name(&cluster, Some(&build)), release);
-        cluster.kafka_home = Some("/builds/fork/.".into());
+        cluster.build = crate::systems::BuildSource::Directory("/builds/fork/.".into());
         let expected = format!("fork (own build of {release}, sha256:abababababab)");
         assert_eq!(software_name(&cluster, Some(&build)), expected);
     }

@@ -51,7 +51,8 @@ impl Definition for InRepoBroker {
     fn install(&self, software: Software<'_>) -> Result<Arc<dyn Installation>, Failure> {
         Ok(Arc::new(
             software
-                .program
+                .build
+                .program()
                 .map(|path| Executable(path.to_owned()))
                 .map_or_else(Executable::current, Ok)?,
         ))
@@ -192,8 +193,8 @@ impl Installation for Executable {
     fn configure(&self, setup: Setup<'_>) -> Result<Box<dyn System>, Failure> {
         let Setup { software, options, dir, seed, .. } = setup;
         let program = match software.backend {
-            BackendKind::Docker if software.program.is_none() => Program::InImage,
-            _ => Program::OnHost(self.pin_in(dir, software.program.is_some())?),
+            BackendKind::Docker if software.build.program().is_none() => Program::InImage,
+            _ => Program::OnHost(self.pin_in(dir, software.build.program().is_some())?),
         };
         let broker = Highwater::new(program, software.version, options, seed);
         Ok(Box::new(broker.logging(software.node_log.map(str::to_owned))))

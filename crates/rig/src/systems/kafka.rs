@@ -21,6 +21,7 @@ use tracing_subscriber::filter::Targets;
 use super::definition::{Definition, Installation, Setup, SystemFlag};
 use super::kafka_configs::{self, ConfigError};
 use super::kafka_image::KafkaImage;
+use super::software::BuildSource;
 use super::software::{BackendKind, Software};
 use super::tuning::Tuning;
 use crate::process::console::print_notice;
@@ -46,7 +47,7 @@ impl Definition for ApacheKafka {
 
     fn install(&self, software: Software<'_>) -> Result<Arc<dyn Installation>, Failure> {
         // The error of a distribution would advise other ways to get Kafka.
-        if let Some(home) = software.kafka_home
+        if let Some(home) = software.build.kafka_home()
             && let Ok(Err(reason)) = KafkaBuild::locate(home).map(|it| it.check_complete())
         {
             return Err(Failure::unavailable(format!("{}: {reason}", home.display())));
@@ -57,7 +58,7 @@ impl Definition for ApacheKafka {
         let coverage = software.coverage.then(|| CoverageAgent::resolve(&mut log)).transpose();
         let coverage =
             coverage.map_err(|error| Failure::unavailable(format!("--coverage: {error}")))?;
-        let (mut distribution, image, build) = match (software.backend, software.kafka_image) {
+        let (mut distribution, image, build) = match (software.backend, software.build.image()) {
             (BackendKind::Docker, Some(image)) => {
                 let KafkaImage { dir, build } = KafkaImage::read(image)?;
                 if apache_release(&build.version) != apache_release(software.version) {
@@ -71,13 +72,13 @@ impl Definition for ApacheKafka {
             }
             (BackendKind::Docker, None) => {
                 let mounted =
-                    Distribution::mounted(software.version, software.kafka_home, &mut log);
+                    Distribution::mounted(software.version, software.build.kafka_home(), &mut log);
                 let mounted = mounted.map_err(|error| failure(&error))?;
                 (mounted, Some(ImageChoice::base()), own_build(software)?)
             }
             (BackendKind::Namespaces, _) => {
                 let resolved =
-                    Distribution::resolve(software.version, software.kafka_home, &mut log);
+                    Distribution::resolve(software.version, software.build.kafka_home(), &mut log);
                 (resolved.map_err(|error| failure(&error))?, None, own_build(software)?)
             }
         };
@@ -95,7 +96,7 @@ impl Definition for ApacheKafka {
         let tiered_storage = tiered_storage
             .map_err(|reason| Failure::unavailable(format!("--tiered-storage: {reason}")))?;
         distribution.needs.extend(tiered_storage.iter().flat_map(TieredStorage::files));
-        let has_host_jars = software.kafka_image.is_none();
+        let has_host_jars = software.build.image().is_none();
         Ok(Arc::new(Installed {
             distribution,
             image,
@@ -111,8 +112,9 @@ impl Definition for ApacheKafka {
         if software.backend == BackendKind::Namespaces {
             find_java().map_err(|error| failure(&error))?;
         }
-        if software.kafka_image.is_none() {
-            let checked = Distribution::check_available(software.version, software.kafka_home);
+        if software.build.image().is_none() {
+            let checked =
+                Distribution::check_available(software.version, software.build.kafka_home());
             checked.map_err(|error| failure(&error))?;
         }
         Ok(true)
@@ -175,12 +177,12 @@ impl Definition for ApacheKafka {
 
 /// Returns the user's build that `software` runs, if it is not a release from Maven.
 pub(crate) fn own_build(software: Software<'_>) -> Result<Option<KafkaBuild>, Failure> {
-    match (software.kafka_image, software.kafka_home) {
-        (Some(image), _) => KafkaImage::read(image).map(|it| Some(it.build)),
-        (None, Some(home)) => KafkaBuild::locate(home)
+    match software.build {
+        BuildSource::Image(image) => KafkaImage::read(image).map(|it| Some(it.build)),
+        BuildSource::Directory(home) => KafkaBuild::locate(home)
             .map(Some)
             .map_err(|reason| Failure::unavailable(format!("{}: {reason}", home.display()))),
-        (None, None) => Ok(None),
+        BuildSource::Release | BuildSource::Executable(_) => Ok(None),
     }
 }
 

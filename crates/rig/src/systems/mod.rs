@@ -31,8 +31,8 @@ pub use self::directory::SystemDir;
 pub use self::highwater::set_own_commit;
 pub(crate) use self::kafka::own_build as own_kafka_build;
 pub use self::kafka_image::allow_pulls_for_plans;
-pub use self::software::BackendKind;
 pub(crate) use self::software::Software;
+pub use self::software::{BackendKind, BuildSource};
 pub(crate) use self::tuning::Tuning;
 use crate::process::exit::Failure;
 

@@ -15,7 +15,9 @@ use history::source::printable;
 use nemesis::{Program, Step};
 use report::explain::{Diagnosis, diagnose};
 use rig::plan::load::client::ClientChoice;
-use rig::plan::nodes::system::{KafkaHome, SystemChoice, SystemKind, parse_system, system_text};
+use rig::plan::nodes::system::{
+    BuildSource, KafkaHome, SystemChoice, SystemKind, parse_system, system_text,
+};
 use rig::plan::options::patch::PlanPatch;
 use rig::plan::syntax::scope::Scope;
 use rig::plan::{Plan, ScenarioPlan};
@@ -187,13 +189,16 @@ impl<'a> Incident<'a> {
         }
         // A run on an existing cluster is repeated on a local one.
         cluster.existing = None;
-        let home = cluster.kafka_home.take().map(KafkaHome::Inherited);
+        let home = cluster.build.kafka_home().map(|it| KafkaHome::Inherited(it.to_owned()));
         let home = home.or_else(|| KafkaHome::from_flag_or_env(None));
         // The in-repo broker has the version of this binary, regardless of the recorded one.
         let system = system_text(cluster.system, &cluster.version);
         let choice =
-            SystemChoice::resolve(&system, home.filter(|_| cluster.kafka_image.is_none()))?;
-        (cluster.version, cluster.kafka_home) = (choice.version, choice.kafka_home);
+            SystemChoice::resolve(&system, home.filter(|_| cluster.build.image().is_none()))?;
+        cluster.version = choice.version;
+        if matches!(cluster.build, BuildSource::Release | BuildSource::Directory(_)) {
+            cluster.build = choice.build;
+        }
         reject_stored_commands(&original, args, &given, &input.name)?;
         let patch = args.test.patch.with_files_read_for(&original)?;
         notes.extend(changed_configs(&original, &patch)?);

@@ -217,7 +217,7 @@ services.stub = { command = 'a', faults = false }";
     fn lone_broker_gets_the_mix_crashes_and_power_loss_unless_the_host_lacks_that() {
         let plan = plan_of("max-brokers = 1", "");
         let (steps, power_off) = (plan.program().unwrap().to_string(), FaultKind::POWER_OFF);
-        assert_eq!(plan.workload, "queue,mix");
+        assert_eq!(plan.workload.to_string(), "queue,mix");
         assert!(steps.contains("kill n1") && !steps.contains("pause"), "{steps}");
         assert_eq!(steps.contains("power-off n1"), cluster::check_disk_support(false).is_ok());
         assert_ne!(steps.contains("power-off"), plan.nemesis.left_out.contains_key(&power_off));

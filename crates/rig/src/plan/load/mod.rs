@@ -7,3 +7,4 @@ pub(crate) mod layout;
 pub mod probing;
 pub(crate) mod share_groups;
 pub(crate) mod transactions;
+pub mod workload_names;

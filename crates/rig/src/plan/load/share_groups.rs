@@ -26,7 +26,7 @@ impl ClusterPlan {
 
 impl Plan {
     pub(crate) fn has_share_workload(&self) -> bool {
-        self.workload.split(',').any(|name| name == SHARE)
+        self.workload.contains(SHARE)
     }
 
     /// Selects the Java client for the `share` workload, because librdkafka has no share consumer.
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn share_workload_needs_a_recent_cluster_and_client() {
         let mut plan = crate::plan::options::resolve::resolve(&[]).unwrap();
-        "share".clone_into(&mut plan.workload);
+        plan.workload = "share".to_owned().into();
         let error = |plan: &Plan| plan.check_share_workload().unwrap_err();
         assert!(error(&plan).contains("capability share-groups"));
         (plan.cluster.system, plan.cluster.version) = (SystemKind::Kafka, "4.2.0".to_owned());

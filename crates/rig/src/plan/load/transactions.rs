@@ -98,7 +98,7 @@ mod tests {
     use crate::plan::nodes::system::SystemKind;
 
     fn plan(workload: &str, change: fn(&mut Plan)) -> Result<Plan, String> {
-        let mut plan = Plan { workload: workload.to_owned(), ..Plan::default() };
+        let mut plan = Plan { workload: workload.to_owned().into(), ..Plan::default() };
         plan.cluster.system = SystemKind::Kafka;
         change(&mut plan);
         plan.resolve().map_err(|failure| failure.message)

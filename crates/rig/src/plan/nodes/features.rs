@@ -12,7 +12,7 @@ use nemesis::FaultKind;
 use semver::Version;
 use serde::{Deserialize, Serialize};
 
-use super::system::{SystemChoice, SystemKind, executable, split_build};
+use super::system::{BuildSource, SystemChoice, SystemKind, executable, split_build};
 use crate::plan::{ClusterPlan, Plan};
 use crate::process::exit::Failure;
 use crate::systems::SystemFlag;
@@ -77,9 +77,9 @@ impl UpgradePlan {
             return Err(invalid(format!("name the system too, as in kafka:{text}")));
         }
         let (version, path) = if !text.contains('/') || split_build(text).is_some() {
-            let SystemChoice { system, version, kafka_home, program, image } =
+            let SystemChoice { system, version, build } =
                 SystemChoice::resolve(text, None).map_err(|failure| invalid(failure.message))?;
-            if image.is_some() {
+            if build.image().is_some() {
                 return Err(invalid("it takes a release or a path, but no image".to_owned()));
             }
             if system != cluster.system {
@@ -88,7 +88,7 @@ impl UpgradePlan {
                     cluster.system
                 )));
             }
-            (version, kafka_home.or(program))
+            (version, build.path().map(Path::to_owned))
         } else if cluster.system.accepts(SystemFlag::KafkaHome) {
             let home =
                 Path::new(text).canonicalize().map_err(|error| invalid(error.to_string()))?;
@@ -130,16 +130,14 @@ impl ClusterPlan {
     /// Returns the plan of the same cluster after its upgrade.
     pub(crate) fn upgraded(&self) -> Option<Self> {
         let UpgradePlan { version, path, .. } = self.upgrade.clone()?;
-        let (kafka_home, program) =
-            if self.system.accepts(SystemFlag::KafkaHome) { (path, None) } else { (None, path) };
-        Some(Self {
-            version,
-            kafka_home,
-            kafka_image: None,
-            program,
-            upgrade: None,
-            ..self.clone()
-        })
+        let build = match path {
+            Some(path) if self.system.accepts(SystemFlag::KafkaHome) => {
+                BuildSource::Directory(path)
+            }
+            Some(path) => BuildSource::Executable(path),
+            None => BuildSource::Release,
+        };
+        Some(Self { version, build, upgrade: None, ..self.clone() })
     }
 
     /// Returns the reason why the cluster cannot have its features.
@@ -171,7 +169,7 @@ impl ClusterPlan {
             (log_dirs.is_some(), SystemFlag::LogDirs, Some(Capability::MultipleLogDirs)),
             (tiered_storage, SystemFlag::TieredStorage, Some(Capability::TieredStorage)),
             (self.upgrade.is_some(), SystemFlag::UpgradeTo, None),
-            (self.program.is_some(), SystemFlag::Program, None),
+            (self.build.program().is_some(), SystemFlag::Program, None),
         ] {
             if !is_used {
                 continue;

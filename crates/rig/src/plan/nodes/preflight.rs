@@ -20,7 +20,7 @@ pub fn cluster(plan: &ClusterPlan) -> Result<(), Failure> {
         namespaces()?;
     }
     plan.node_needs.iter().try_for_each(|needs| {
-        fault_prerequisite(*needs, plan.system, plan.backend, plan.kafka_image.as_deref())
+        fault_prerequisite(*needs, plan.system, plan.backend, plan.build.image())
     })
 }
 

@@ -12,7 +12,7 @@ use cluster::no_such;
 
 use crate::process::exit::Failure;
 use crate::systems::kafka_image::KafkaImage;
-pub use crate::systems::{BackendKind, SystemKind};
+pub use crate::systems::{BackendKind, BuildSource, SystemKind};
 use crate::systems::{SystemDir, SystemFlag};
 
 /// The prefix of a build that is a container image.
@@ -161,12 +161,7 @@ impl KafkaHome {
 pub struct SystemChoice {
     pub system: SystemKind,
     pub version: String,
-    /// The build of Kafka to run, or `None` for the Maven cache.
-    pub kafka_home: Option<PathBuf>,
-    /// The executable with the in-repo broker, or `None` for this one.
-    pub program: Option<PathBuf>,
-    /// The container image to run, or `None` for the rig's own.
-    pub image: Option<String>,
+    pub build: BuildSource,
 }
 
 impl SystemChoice {
@@ -178,7 +173,7 @@ impl SystemChoice {
         let (release, build) = split_build(text).unzip();
         let release = release.unwrap_or(text);
         let (system, version) = parse_release(release)?;
-        let choice = Self { system, version, kafka_home: None, program: None, image: None };
+        let choice = Self { system, version, build: BuildSource::Release };
         let names_version = release.contains(':');
         match (build, home.filter(|_| system.accepts(SystemFlag::KafkaHome))) {
             (Some(_), Some(KafkaHome::Explicit(_))) => Err(conflict(text, SystemFlag::KafkaHome)),
@@ -206,7 +201,7 @@ impl SystemChoice {
             // A directory without Kafka is reported when the distribution is loaded.
             (KafkaHome::Explicit(path) | KafkaHome::Inherited(path), installed) => {
                 let version = installed.unwrap_or(self.version);
-                Ok(Self { version, kafka_home: Some(path), ..self })
+                Ok(Self { version, build: BuildSource::Directory(path), ..self })
             }
         }
     }
@@ -225,13 +220,13 @@ impl SystemChoice {
                 {
                     self.version = version;
                 }
-                self.image = Some(image.to_owned());
+                self.build = BuildSource::Image(image.to_owned());
             }
             None if is_compose_file(build.as_ref()) => {
                 return Err(format!("a Compose file is a system; did you mean `{build}`?"));
             }
             None if system.accepts(SystemFlag::Program) => {
-                self.program = Some(executable(&expand_home(build))?);
+                self.build = BuildSource::Executable(executable(&expand_home(build))?);
             }
             None => {
                 let Ok(home) = expand_home(build).canonicalize() else {
@@ -245,7 +240,7 @@ impl SystemChoice {
                 if names_version && installed != self.version {
                     return Err(format!("the build contains Kafka {installed}"));
                 }
-                (self.version, self.kafka_home) = (installed, Some(home));
+                (self.version, self.build) = (installed, BuildSource::Directory(home));
             }
         }
         Ok(self)

@@ -33,6 +33,23 @@ fn newer_format_and_unknown_keys_are_errors_that_name_them() {
 }
 
 #[test]
+fn build_is_stored_in_the_field_of_its_flag_and_outranks_an_inherited_home() {
+    use crate::systems::BuildSource::{Directory, Executable, Image};
+    for (field, build) in [
+        ("kafka_home", Directory("x".into())),
+        ("kafka_image", Image("x".into())),
+        ("program", Executable("x".into())),
+    ] {
+        let mut plan = Plan::default();
+        plan.cluster.build = build;
+        let mut stored = json!(plan);
+        assert_eq!(stored["cluster"][field], "x");
+        stored["cluster"]["kafka_home"] = json!("x");
+        assert_eq!(read(stored), Ok(plan));
+    }
+}
+
+#[test]
 fn plan_event_is_read_without_its_build() {
     let plan = Plan::default();
     let mut event = json!(plan);

@@ -29,7 +29,7 @@ impl Auxiliary {
         let locator = Locator {
             backend: plan.backend,
             kafka_version: if is_kafka { &plan.version } else { DEFAULT_VERSION },
-            kafka_home: plan.kafka_home.as_deref(),
+            kafka_home: plan.build.kafka_home(),
         };
         let system = plan.system.definition().services().unwrap_or_default();
         let application = plan.auxiliary_plan()?.unwrap_or_default();

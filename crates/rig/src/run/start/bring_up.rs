@@ -255,7 +255,7 @@ pub async fn bring_up(
     let limit = Duration::from_millis(plan.ready_limit_ms);
     start_services(&cluster, &auxiliary.of_system, limit).await?;
     // The version of a user's executable is not that of the rig.
-    let program = plan.program.as_ref().map(|path| path.display().to_string());
+    let program = plan.build.program().map(|path| path.display().to_string());
     info!(
         "starting {} of {} {} ({})",
         counted(cluster.nodes().len() as u64, "node"),
@@ -351,7 +351,7 @@ async fn containers(
     }
     let progress = |text: &str| info!("{text}");
     let image = ensure_image(&engine, choice, &progress).await?;
-    if params.plan.kafka_image.is_some()
+    if params.plan.build.image().is_some()
         && let Some(date) = image_date(&engine, &image.id).await
     {
         // A tag such as `nightly` is pulled only once.

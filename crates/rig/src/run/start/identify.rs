@@ -10,7 +10,7 @@ use crate::process::console::print_notice;
 use crate::process::exit::Failure;
 use crate::store::build::Build;
 use crate::store::build_hashes::{BuildHashes, hash};
-use crate::systems::SystemFlag;
+use crate::systems::{BuildSource, SystemFlag};
 
 impl Build {
     /// Installs the software of `plan` if necessary, and hashes it. Blocks the thread, and must be
@@ -57,7 +57,7 @@ impl Build {
         let mut files = prepared.installation.files();
         let mut exact = plan.clone();
         if plan.system.accepts(SystemFlag::Program) {
-            exact.program = files.first().cloned();
+            exact.build = files.first().cloned().map_or_default(BuildSource::Executable);
         }
         // The path of a Compose file does not select its variables and images.
         let is_selectable = plan.upgrade.is_none() && prepared.installation.original().is_none();

@@ -58,7 +58,7 @@ pub(super) fn fit(
             Ok(support)
         }
         Err(reason) if plan.has_default_mix() => {
-            QUEUE.clone_into(&mut plan.workload);
+            plan.workload = [QUEUE].into_iter().collect();
             omitted.insert(MIX, reason);
             Ok(LaneSupport::complete(true))
         }
@@ -95,7 +95,7 @@ mod tests {
         let fitted = |flags| {
             let (mut plan, mut omitted) = (plan(flags).unwrap(), Omitted::new());
             fit(&mut plan, Err("no API".to_owned()), &mut omitted).map_err(|it| it.message)?;
-            Ok::<_, String>((plan.workload, omitted))
+            Ok::<_, String>((plan.workload.to_string(), omitted))
         };
         assert_eq!(fitted(""), Ok((QUEUE.to_owned(), [(MIX, "no API".to_owned())].into())));
         for flags in ["--workload mix", "--workload lanes", "--workload queue,mix --nemesis kill"] {

@@ -72,7 +72,7 @@ impl Recipient {
     pub(crate) fn new(scope: Scope, cluster: &ClusterPlan, has_java_client: bool) -> Self {
         let system = cluster.system;
         let is_known = system == SystemKind::Kafka
-            && cluster.kafka_image.is_none()
+            && cluster.build.image().is_none()
             && cluster.upgrade.is_none();
         let release = covered_release(&cluster.version).filter(|_| is_known);
         Self { scope, system, release, has_java_client }

@@ -169,11 +169,11 @@ impl ClusterOptions {
 impl WorkloadOptions {
     fn apply(&self, plan: &mut Plan) -> Result<(), Failure> {
         if let Some(names) = &self.workload {
-            plan.workload = names.iter().map(|name| name.trim()).collect::<Vec<_>>().join(",");
+            plan.workload = names.iter().flat_map(|it| it.split(',')).collect();
             plan.select_share_client();
         }
         if self.extra_topics == Some(true) {
-            plan.add_workloads(&EXTRA_TOPICS);
+            plan.workload.add(&EXTRA_TOPICS);
         }
         set_ms(&mut plan.warm_up_ms, "--warm-up", self.warm_up, millis_or_zero)?;
         set_ms(&mut plan.time_limit_ms, "--time-limit", self.time_limit, millis)?;
@@ -281,7 +281,7 @@ impl NemesisOptions {
         set(&mut steps.final_restart, self.final_restart.as_ref());
         set(&mut steps.final_election, self.final_election.as_ref());
         if self.compare_after_restart == Some(true) {
-            plan.add_workloads(&[RESTART]);
+            plan.workload.add(&[RESTART]);
         }
         Ok(())
     }

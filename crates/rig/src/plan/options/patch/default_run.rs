@@ -33,7 +33,7 @@ fn with_mix() -> Vec<String> {
 impl Plan {
     /// Returns true if the workloads are those that a steered run has by default.
     pub(crate) fn has_default_mix(&self) -> bool {
-        self.is_steered() && self.workload == with_mix().join(",")
+        self.is_steered() && self.workload.names().eq(with_mix())
     }
 }
 
@@ -226,7 +226,7 @@ mod tests {
             ("--compare-after-restart", "queue,restart"),
             ("--workload restart,queue --compare-after-restart", "restart,queue"),
         ] {
-            assert_eq!(plan(flags).unwrap().workload_names().join(","), names, "{flags}");
+            assert_eq!(plan(flags).unwrap().workload.to_string(), names, "{flags}");
         }
     }
 
@@ -272,7 +272,7 @@ mod tests {
             ("--nemesis kill --workload mix", "mix", "highwater-mix"),
         ] {
             let plan = plan(flags).unwrap();
-            assert_eq!((&*plan.workload, &*plan.name), (workload, name), "{flags}");
+            assert_eq!((&*plan.workload.to_string(), &*plan.name), (workload, name), "{flags}");
         }
     }
 

@@ -23,7 +23,7 @@ impl PlanPatch {
         Self {
             cluster: cluster(&plan.cluster),
             workload: WorkloadOptions {
-                workload: Some(plan.workload_names().into_iter().map(str::to_owned).collect()),
+                workload: Some(plan.workload.names().map(str::to_owned).collect()),
                 time_limit: (!plan.completes_cycle())
                     .then(|| Duration::from_millis(plan.time_limit_ms)),
                 warm_up: Some(Duration::from_millis(plan.warm_up_ms)),
@@ -84,8 +84,8 @@ fn cluster(plan: &ClusterPlan) -> ClusterOptions {
         stock_jvm: Some(plan.stock_jvm),
         // It only observes, and would tie a scenario to Kafka.
         coverage: None,
-        kafka_home: plan.kafka_home.clone(),
-        kafka_image: plan.kafka_image.clone(),
+        kafka_home: plan.build.kafka_home().map(Into::into),
+        kafka_image: plan.build.image().map(Into::into),
         node_log: plan.node_log.as_ref().and_then(|filter| filter.parse().ok()),
         jvm_option: Some(plan.jvm_options.clone()).filter(|it| !it.is_empty()),
         // A scenario outlives the build.
@@ -98,7 +98,7 @@ fn cluster(plan: &ClusterPlan) -> ClusterOptions {
             Some(path) => path.display().to_string(),
             None => system_text(plan.system, &upgrade.version),
         }),
-        program: plan.program.clone(),
+        program: plan.build.program().map(Into::into),
         rollback: Some(upgrade.is_some_and(|upgrade| upgrade.rolls_back)),
         ready_limit: Some(Duration::from_millis(plan.ready_limit_ms)),
         fixed_placement: Some(plan.fixed_placement),

@@ -8,8 +8,8 @@ use super::PlanPatch;
 use super::options::ClusterOptions;
 use crate::plan::ClusterPlan;
 use crate::plan::nodes::system::{
-    BackendKind, IMAGE_SCHEME, KafkaHome, SystemChoice, SystemKind, conflict, executable,
-    image_version, parse_system, split_build, system_text,
+    BackendKind, BuildSource, IMAGE_SCHEME, KafkaHome, SystemChoice, SystemKind, conflict,
+    executable, image_version, parse_system, split_build, system_text,
 };
 use crate::plan::options::config_file::is_planned;
 use crate::process::exit::Failure;
@@ -25,6 +25,9 @@ impl ClusterOptions {
                 "--kafka-home and --kafka-image each name a build; use one",
             ));
         }
+        if self.program.is_some() && self.kafka_image.is_some() {
+            return Err(Failure::usage("--program and --kafka-image each name a build; use one"));
+        }
         if self.system.is_some() || self.kafka_home.is_some() {
             let name = self.system.as_deref().unwrap_or(plan.system.name());
             let home = KafkaHome::from_flag_or_env(self.kafka_home.as_deref());
@@ -35,7 +38,8 @@ impl ClusterOptions {
                 return Err(conflict(name, flag));
             }
             let definition = choice.system.definition();
-            if choice.image.is_some() || definition.required_backend() == Some(BackendKind::Docker)
+            if choice.build.image().is_some()
+                || definition.required_backend() == Some(BackendKind::Docker)
             {
                 if self.backend == Some(BackendKind::Namespaces) {
                     return Err(Failure::usage(format!("{name} needs --backend docker")));
@@ -51,8 +55,7 @@ impl ClusterOptions {
                 plan.stock_timeouts = true;
             }
             (plan.system, plan.version) = (choice.system, choice.version);
-            (plan.kafka_home, plan.kafka_image) = (choice.kafka_home, choice.image);
-            (plan.program, plan.node_log, plan.upgrade) = (choice.program, None, None);
+            (plan.build, plan.node_log, plan.upgrade) = (choice.build, None, None);
             (plan.coverage, plan.build_label) = (false, None);
             if !plan.system.accepts(SystemFlag::JvmOption) {
                 plan.jvm_options.clear();
@@ -66,7 +69,7 @@ impl ClusterOptions {
                     version.map_err(|it| Failure::usage(format!("--kafka-image: {it}")))?;
                 plan.version = version.unwrap_or_else(|| plan.version.clone());
             }
-            (plan.kafka_home, plan.kafka_image) = (None, Some(image.clone()));
+            plan.build = BuildSource::Image(image.clone());
         }
         if let Some(options) = &self.jvm_option {
             plan.system.check_flag(SystemFlag::JvmOption)?;
@@ -80,7 +83,7 @@ impl ClusterOptions {
         if let Some(path) = &self.program {
             let invalid =
                 |reason| Failure::usage(format!("--program {}: {reason}", path.display()));
-            plan.program = Some(executable(path).map_err(invalid)?);
+            plan.build = BuildSource::Executable(executable(path).map_err(invalid)?);
         }
         Ok(())
     }
@@ -153,21 +156,19 @@ impl PlanPatch {
 impl ClusterPlan {
     /// Returns false for a release that the rig downloads.
     pub fn has_own_build(&self) -> bool {
-        !self.system.accepts(SystemFlag::Version)
-            || self.kafka_home.is_some()
-            || self.kafka_image.is_some()
+        !self.system.accepts(SystemFlag::Version) || self.build != BuildSource::Release
     }
 
     /// Returns the `--system` value that selects this system and build on this host.
     pub fn system_value(&self) -> String {
         let release = system_text(self.system, &self.version);
-        match (&self.kafka_image, self.program.as_ref().or(self.kafka_home.as_ref())) {
-            (Some(image), _) => format!("{release}@{IMAGE_SCHEME}{image}"),
-            (None, Some(path)) => {
+        match &self.build {
+            BuildSource::Image(image) => format!("{release}@{IMAGE_SCHEME}{image}"),
+            BuildSource::Directory(path) | BuildSource::Executable(path) => {
                 let path = path.canonicalize().unwrap_or_else(|_| path.clone());
                 format!("{}@{}", self.system, path.display())
             }
-            (None, None) => release,
+            BuildSource::Release => release,
         }
     }
 }
@@ -220,6 +221,7 @@ mod tests {
             ("highwater@", "not an executable file"),
             ("highwater@docker://no-such-image", "takes no image"),
             ("highwater@/bin/sh --program /bin/sh", "cannot be combined with --program"),
+            ("highwater --program /bin/sh --kafka-image a", "each name a build"),
             ("kafka@4.1.1", "did you mean `kafka:4.1.1`?"),
             ("kafka@apache/kafka:4.1.1", "kafka@docker://IMAGE"),
             ("kafka@HOME/empty", "no Kafka broker jar"),
@@ -267,7 +269,7 @@ mod tests {
         let programs = |systems: [&str; 2]| {
             let patches = patch("--program /bin/sh").for_systems(&systems.map(str::to_owned));
             let plans = patches.unwrap().into_iter().map(|patch| resolve(&[&patch]).ok());
-            plans.map(|plan| Some(plan?.cluster.program.is_some())).collect::<Vec<_>>()
+            plans.map(|plan| Some(plan?.cluster.build.program().is_some())).collect::<Vec<_>>()
         };
         assert_eq!(programs(["highwater", "kafka"]), [Some(true), Some(false)]);
         assert_eq!(programs(["kafka:3.9.1", "kafka"]), [None, None]);
