@@ -54,14 +54,23 @@ impl<'a> Run<'a> {
     }
 
     /// Returns true if the losses last until the end of the run, and either start with the first
-    /// input or continue long after the last fault.
+    /// input or continue long after the last fault. If one fault spans them, they show nothing of the
+    /// application without it.
     fn has_stopped_delivering(&self, ranges: &[Range<'_>]) -> bool {
         let seen = &self.fates.seen;
         let healed = seen.history.all_faults().possible().map(Fault::end).max();
+        let is_within_fault = |range: &Range<'_>| {
+            let delivered_ns = range.first.started.time_ns.saturating_add(BUFFER_NS);
+            seen.history.all_faults().possible().any(|fault| {
+                fault.requested.time_ns <= delivered_ns
+                    && (fault.requested..fault.end()).contains(&range.last.started)
+            })
+        };
         let lasts = |range: &Range<'_>| {
             let since = range.first.started.max(healed.unwrap_or(range.first.started));
             range.next.is_none()
                 && !range.first.has_output()
+                && !is_within_fault(range)
                 && (range.previous.is_none() || !is_soon_after(since, range.last.started))
         };
         seen.declaration.mode != Mode::Source && ranges.iter().all(lasts)

@@ -51,6 +51,13 @@ fn application_that_passed_its_probes_must_keep_delivering() {
 }
 
 #[test]
+fn loss_of_all_inputs_within_one_fault_is_explained_by_that_fault() {
+    let mut run = started();
+    run.fault("pause", "service-db").inputs(0..2).offsets(2, "app1").heal();
+    assert_eq!(run.fault("kill", "app1").heal().finish(), "application.commit-before-output");
+}
+
+#[test]
 fn lag_of_an_intermediate_topic_excuses_only_as_many_missing_records() {
     for (lag, expected) in [(2, "unknown"), (1, "missing-output.unexplained")] {
         let mut run = lossy();
