@@ -8,13 +8,14 @@ use std::{env, fs};
 use libtest_mimic::Trial;
 
 use crate::needs::queue::{Load, Queue};
-use crate::needs::shard::{SHARD, Shard};
+use crate::needs::shard::{MAX_CHANGED, SHARD, Shard};
 use crate::needs::trial;
 use crate::selection::{ALWAYS, CHANGES, SUBJECTS};
 
 pub(crate) fn trials() -> Vec<Trial> {
-    let cases: [(&str, fn()); 7] = [
-        ("eight_shards_of_ci_run_every_test", eight_shards_of_ci_run_every_test),
+    let cases: [(&str, fn()); 8] = [
+        ("shards_of_ci_run_every_test", shards_of_ci_run_every_test),
+        ("large_change_adds_a_sample_only_to_a_shard", large_change_adds_a_sample_only_to_a_shard),
         ("change_adds_only_the_tests_of_its_subject", change_adds_only_the_tests_of_its_subject),
         ("subjects_exist", subjects_exist),
         ("cores_and_test_threads_limit_the_load", cores_and_test_threads_limit_the_load),
@@ -90,17 +91,17 @@ fn selected(variables: &[(&str, &str)], includes_ignored: bool) -> BTreeSet<Stri
 }
 
 /// Combines the two commands of `.ci/run`: that of the clean root, and that for the other tests.
-fn eight_shards_of_ci_run_every_test() {
+fn shards_of_ci_run_every_test() {
     let all = selected(&[], true);
-    let shards = (1..=8).map(|number| {
-        let shard = (SHARD, &*format!("{number}/8"));
+    let shards = (1..=16).map(|number| {
+        let shard = (SHARD, &*format!("{number}/16"));
         &selected(&[shard], false) | &selected(&[shard, ("HIGHWATER_EXCEPT", "namespaces")], true)
     });
     let shards: Vec<_> = shards.collect();
     let by_default = selected(&[], false);
     assert!(by_default.len() < all.len() / 2, "{by_default:?}");
     for name in &all {
-        let expected = if by_default.contains(name) || ALWAYS.contains(&&**name) { 8 } else { 1 };
+        let expected = if by_default.contains(name) || ALWAYS.contains(&&**name) { 16 } else { 1 };
         assert_eq!(shards.iter().filter(|it| it.contains(name)).count(), expected, "{name}");
     }
 }
@@ -118,6 +119,16 @@ fn change_adds_only_the_tests_of_its_subject() {
         let expected = if is_subject { &before | &of_watch } else { before.clone() };
         assert_eq!(selected(&[shard, changes], false), expected, "{path}");
     }
+}
+
+fn large_change_adds_a_sample_only_to_a_shard() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let paths: Vec<_> = SUBJECTS.iter().map(|(module, _)| format!("tests/e2e/{module}")).collect();
+    fs::write(&file, paths.join("\n")).unwrap();
+    let (shard, changes) = ((SHARD, "3/16"), (CHANGES, file.path().to_str().unwrap()));
+    let added = &selected(&[shard, changes], false) - &selected(&[shard], false);
+    assert!((MAX_CHANGED / 2..=MAX_CHANGED).contains(&added.len()), "{added:?}");
+    assert_eq!(selected(&[changes], false), selected(&[(SHARD, "1/1")], false));
 }
 
 fn subjects_exist() {

@@ -222,13 +222,17 @@ fn take_turns(
         || arguments.include_ignored;
     // The long tests are counted apart, so that each shard has its share of them.
     let mut counts = [0, 0];
+    let changed = trials.iter().filter(|trial| turn_of(trial) == Turn::Changed).count();
+    let mut seen_changed = 0;
     let kept = trials.into_iter().filter_map(|trial| {
         let (turn, count) = (turn_of(&trial), &mut counts[usize::from(trial.has_ignored_flag())]);
-        let is_due = shard.contains(*count);
+        let is_added = turn == Turn::Changed && shard.adds_changed(seen_changed, changed);
+        let is_due = shard.contains(*count) || is_added;
+        seen_changed += usize::from(turn == Turn::Changed);
         *count += usize::from(turn != Turn::Always);
         match turn {
             Turn::InShard if !is_requested => Some(long(trial)),
-            Turn::InShard if !is_due => {
+            Turn::InShard | Turn::Changed if !is_due => {
                 if !arguments.is_filtered_out(&trial) {
                     in_other_shard(trial.name());
                 }

@@ -3,6 +3,10 @@
 /// Environment variable that selects a shard, such as `2/4`.
 pub(crate) const SHARD: &str = "HIGHWATER_TEST_SHARD";
 
+/// The most tests that a change adds to one shard. Without a limit, a change of every crate would add
+/// almost all tests, and CI would take a quarter of an hour longer.
+pub(crate) const MAX_CHANGED: usize = 40;
+
 /// When a test runs. A long one also needs `--include-ignored`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
@@ -40,6 +44,11 @@ impl Shard {
         let is_named = |name: &str| name.split('/').next().is_some_and(|it| always.contains(&it));
         let all = scenarios.iter().copied().enumerate();
         all.filter(|(index, name)| self.contains(*index) || is_named(name)).map(|it| it.1).collect()
+    }
+
+    /// Returns true if this shard also runs the `index`th of the `total` tests whose subjects have changed.
+    pub(crate) const fn adds_changed(self, index: usize, total: usize) -> bool {
+        (index + self.number).is_multiple_of(total.div_ceil(MAX_CHANGED))
     }
 
     pub(crate) const fn contains(self, index: usize) -> bool {
