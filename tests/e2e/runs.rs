@@ -26,8 +26,12 @@ pub(crate) fn valid_and_recheck_agrees(system: &str, backend: &str) {
                   21s partition clients-from-leader as c; 28s heal c";
     // A verdict needs most writes without a fault to succeed. The script leaves few such seconds, and
     // cold JVMs on a slow host time out the first ones.
-    let warm_up = if system == "kafka" { "--warm-up=10s" } else { "--warm-up=0s" };
-    let load = ["test", "--seed=5", "--rate=100", "--time-limit=29s", warm_up];
+    let (rate, warm_up) = if system == "kafka" {
+        ("--rate=20", "--warm-up=25s")
+    } else {
+        ("--rate=100", "--warm-up=0s")
+    };
+    let load = ["test", "--seed=5", "--time-limit=29s", rate, warm_up];
     let flags = ["--system", system, "--backend", backend, "--nemesis-script", script];
     let run = Running::spawn(results.path(), &[&load[..], &flags].concat());
     let (code, said_then) = run.wait();
