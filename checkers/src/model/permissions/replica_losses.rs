@@ -415,8 +415,7 @@ impl<'a> Grants<'a> {
         let permission = match &log.lane {
             Some(lane) => {
                 let is_own = |id: &i32| self.history.brokers.node(*id) == Some(node);
-                let without = lane.moves().iter().find(|(_, target)| !target.iter().any(is_own));
-                without.map(|(at, _)| draft.since(at.index, at.time_ns))
+                lane.first_removal(is_own).map(|at| draft.since(at.index, at.time_ns))
             }
             None => {
                 (!configs.is_recorded(topic_of(log.name))).then(|| draft.doubted(Some(UNSEEN_MOVE)))

@@ -26,6 +26,8 @@ pub struct LaneTopic<'a> {
     changes: Vec<(&'a str, Option<&'a str>)>,
     /// The reassignments of each partition, with their targets.
     moves: BTreeMap<i32, Vec<(Moment, &'a [i32])>>,
+    /// The first request to cancel a reassignment of each partition, after one to begin it.
+    cancellations: BTreeMap<i32, Moment>,
     /// True if earlier runs on the same cluster have used the topic.
     is_resumed: bool,
 }
@@ -67,6 +69,11 @@ impl<'a> LaneTopic<'a> {
             AdminRequest::Reassign { partition, replicas: Some(target) } => {
                 self.moves.entry(*partition).or_default().push((requested, target));
             }
+            AdminRequest::Reassign { partition, replicas: None }
+                if self.moves.contains_key(partition) =>
+            {
+                self.cancellations.entry(*partition).or_insert(requested);
+            }
             _ => {}
         }
     }
@@ -87,6 +94,16 @@ pub struct LanePartition<'a> {
 impl<'a> LanePartition<'a> {
     pub(crate) fn moves(&self) -> &[(Moment, &'a [i32])] {
         self.topic.moves.get(&self.number).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the first request that can have removed the replica on a broker that `is_own`. A
+    /// cancellation removes the replicas that the reassignment was adding.
+    pub(crate) fn first_removal(&self, is_own: impl Fn(&i32) -> bool) -> Option<Moment> {
+        let has_own = |ids: &[i32]| ids.iter().any(&is_own);
+        let omitted = self.moves().iter().find(|(_, target)| !has_own(target)).map(|(at, _)| *at);
+        let may_be_added = !self.initial_replicas(u64::MAX).is_some_and(has_own);
+        let cancelled = self.topic.cancellations.get(&self.number).filter(|_| may_be_added);
+        omitted.into_iter().chain(cancelled.copied()).min()
     }
 
     /// Returns the brokers of its replicas before any reassignment, if they are known. An operator

@@ -142,6 +142,43 @@ fn topic_of_the_mix_is_excused_only_by_what_its_lane_recorded() {
 }
 
 #[test]
+fn cancelled_reassignment_of_a_lane_excuses_only_the_replica_that_it_was_adding() {
+    let lane = |script: Script, event: Json| {
+        script.observe("lane", json!({ "lane": "a", "wall_ms": 0, "event": event }))
+    };
+    let admin = |script: Script, request: Json| {
+        let request = json!({ "admin": request });
+        let write =
+            json!({ "request": request, "outcome": "no-response", "broker": 1, "sent_ns": 0 });
+        lane(script, json!({ "write": write }))
+    };
+    let reassign = |script: Script, replicas: Json| {
+        admin(script, json!({ "reassign": { "partition": 0, "replicas": replicas } }))
+    };
+    let adding = |initial: &[i32]| {
+        let script = native(json!({ "acks": "all" }));
+        let script =
+            lane(script, json!({ "started": { "topic": "t", "brokers": ALL, "preset": "mix" } }));
+        let script =
+            lane(script, json!({ "defaults": { "unclean.leader.election.enable": "false" } }));
+        let script = admin(script, json!({ "create": { "replicas": [initial], "configs": {} } }));
+        reassign(script, json!(ALL)).replica(1, (1, 0), &[1], (5, 5)).replica(
+            2,
+            (1, 0),
+            &[1],
+            (5, 5),
+        )
+    };
+    let is_reported = |script: Script| {
+        let script = script.replica(2, (1, 1), &[1], (0, 0));
+        script.finish().broken().any(|name| name == "truncation-below-hw")
+    };
+    assert!(is_reported(adding(&[1, 3])));
+    assert!(!is_reported(reassign(adding(&[1, 3]), Json::Null)));
+    assert!(is_reported(reassign(adding(&[1, 2]), Json::Null)));
+}
+
+#[test]
 fn election_from_the_isr_is_not_unclean() {
     let mut script = committed().unclean().replica(2, (2, 1), &[2, 3], (5, 5));
     script.0.last_mut().unwrap()["value"]["partition_epoch"] = 1.into();
