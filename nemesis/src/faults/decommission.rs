@@ -48,8 +48,8 @@ impl FaultArgs for Decommission {
 }
 
 impl Decommission {
-    fn evacuation(&self) -> Result<&Evacuation> {
-        self.evacuation.as_ref().context("no evacuation was planned")
+    fn evacuation(&mut self) -> Result<&mut Evacuation> {
+        self.evacuation.as_mut().context("no evacuation was planned")
     }
 }
 

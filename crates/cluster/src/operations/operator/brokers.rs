@@ -28,8 +28,16 @@ pub struct Evacuation {
 }
 
 impl Evacuation {
-    /// Replaces `node` with the other brokers in turn. A partition that is on all of them shrinks.
     fn new(node: NodeName, metadata: &BrokerMetadata) -> Self {
+        let mut evacuation = Self { node, moves: BTreeMap::new() };
+        evacuation.extend(metadata);
+        evacuation
+    }
+
+    /// Plans a move for each partition that is on the broker, and returns their targets. The other
+    /// brokers replace it in turn, and a partition that is on all of them shrinks.
+    fn extend(&mut self, metadata: &BrokerMetadata) -> BTreeMap<Key, Vec<NodeName>> {
+        let node = self.node;
         let hosted = metadata.keys.iter().filter(|(_, it)| it.replicas.contains(&node));
         let moves = hosted.enumerate().map(|(turn, (key, partition))| {
             let before = &partition.replicas;
@@ -37,7 +45,10 @@ impl Evacuation {
             let after = before.iter().filter_map(|it| if *it == node { spare } else { Some(it) });
             (key.clone(), [before.clone(), after.copied().collect()])
         });
-        Self { node, moves: moves.collect() }
+        let moves = moves.collect();
+        let targets = targets_of(&moves);
+        self.moves.extend(moves);
+        targets
     }
 
     /// Returns the former replicas of the partitions that no other client has reassigned since.
@@ -52,6 +63,10 @@ impl Evacuation {
     }
 }
 
+fn targets_of(moves: &BTreeMap<Key, [Vec<NodeName>; 2]>) -> BTreeMap<Key, Vec<NodeName>> {
+    moves.iter().map(|(key, [_, after])| (key.clone(), after.clone())).collect()
+}
+
 impl Operator<'_> {
     /// Plans the evacuation of a running broker, which includes the internal topics.
     pub async fn plan_evacuation(self, node: NodeName) -> Result<Evacuation> {
@@ -63,10 +78,19 @@ impl Operator<'_> {
     }
 
     /// Reassigns the broker's partitions, and waits until it has none. Returns their number.
-    pub async fn evacuate(self, Evacuation { node, moves }: &Evacuation) -> Result<usize> {
-        let targets = moves.iter().map(|(key, [_, after])| (key.clone(), after.clone())).collect();
-        self.reassign(&targets).await?;
-        self.retry(|| Box::pin(self.check_empty(*node))).await.map(|()| moves.len())
+    ///
+    /// A topic that is created in the meantime, such as an internal one, is added to `evacuation`.
+    pub async fn evacuate(self, evacuation: &mut Evacuation) -> Result<usize> {
+        let (node, deadline) = (evacuation.node, Deadline::after(self.timeout));
+        let mut targets = targets_of(&evacuation.moves);
+        loop {
+            let is_last = deadline.expiry().is_some();
+            self.reassign(&targets).await?;
+            let metadata = self.retry(|| Box::pin(self.check_moved(node, &targets))).await?;
+            targets = evacuation.extend(&metadata);
+            let Some(key) = targets.keys().next() else { return Ok(evacuation.moves.len()) };
+            ensure!(!is_last, "it keeps getting new replicas, such as one of {key}");
+        }
     }
 
     /// Stops and unregisters an evacuated broker. Returns the time of the acknowledgement.
@@ -129,10 +153,18 @@ impl Operator<'_> {
             .map_err(|it| anyhow!("{it}"))
     }
 
-    async fn check_empty(self, node: NodeName) -> Result<()> {
+    async fn check_moved(
+        self,
+        node: NodeName,
+        targets: &BTreeMap<Key, Vec<NodeName>>,
+    ) -> Result<BrokerMetadata> {
         let metadata = self.own_metadata(node).await?;
-        let hosted = metadata.keys.iter().find(|(_, it)| it.replicas.contains(&node));
-        hosted.map_or(Ok(()), |(key, _)| bail!("it still has a replica of {key}"))
+        let is_hosted =
+            |key: &&Key| metadata.keys.get(*key).is_some_and(|it| it.replicas.contains(&node));
+        if let Some(key) = targets.keys().find(is_hosted) {
+            bail!("it still has a replica of {key}");
+        }
+        Ok(metadata)
     }
 
     async fn check_in_sync(
@@ -182,5 +214,16 @@ mod tests {
         // The first move is still in progress, and a client has overridden the second.
         let back = plan.reversal(&metadata(&[&[2, 1], &[2], &[2, 3], &[2]]));
         assert_eq!(back, [("t-0".into(), names(&[1])), ("t-2".into(), names(&[2, 1, 3]))].into());
+    }
+
+    #[test]
+    fn partition_that_is_created_during_an_evacuation_moves_away_and_back() {
+        let mut plan = Evacuation::new(NodeName::new(1), &metadata(&[&[1, 2]]));
+        let targets = plan.extend(&metadata(&[&[3, 2], &[2, 1, 3]]));
+        assert_eq!(targets, [("t-1".into(), names(&[2, 3]))].into());
+        let evacuated = metadata(&[&[3, 2], &[2, 3]]);
+        assert!(plan.extend(&evacuated).is_empty());
+        let back = [("t-0".into(), names(&[1, 2])), ("t-1".into(), names(&[2, 1, 3]))];
+        assert_eq!(plan.reversal(&evacuated), back.into());
     }
 }
