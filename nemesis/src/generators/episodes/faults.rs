@@ -182,7 +182,11 @@ impl Messages {
     }
 
     pub(super) fn drop(self) -> Candidate {
-        self.intercept(ClientAction::Drop, 0)
+        self.drop_after(0)
+    }
+
+    pub(super) fn drop_after(self, count: u64) -> Candidate {
+        self.intercept(ClientAction::Drop, count)
     }
 
     pub(super) fn reject(self, error: ErrorCode) -> Candidate {

@@ -3,7 +3,7 @@
 //! Each episode builds a dangerous state, probes it, and then injects the fault that would turn a
 //! broken rule into a loss. It starts with an `aim` step, by which the interpreter chooses the next
 //! episode during the run (`interpreter/steering.rs`). A cycle has every recipe once, and the
-//! next few combinations of the table (`table.rs`), whose order the seed decides.
+//! next few combinations of the table (`table.rs`). The first cycle aims at every state of a follower.
 //!
 //! The roles come from one busy partition: `L` leads it, `F` is next in the replica order, and `G`
 //! holds the other replicas. Faults affect whole nodes and links, so the other partitions meet the
@@ -71,8 +71,9 @@ const RESTART_MS: u64 = 30_000;
 /// Largest `replica.lag.time.max.ms` whose expiry is worth waiting for.
 const MAX_AWAITED_LAG_MS: u64 = 10_000;
 
-/// The number of the table's episodes in a cycle.
-const COMBINATIONS_PER_CYCLE: usize = 2;
+/// The number of the table's episodes in a cycle. The last one of the first cycle can be any cell, so
+/// that short runs together cover the table.
+const COMBINATIONS_PER_CYCLE: usize = table::OWN_STATES.len() + 1;
 
 /// Time for the lanes in a state that a timeout would end, on fast nodes and on others.
 const BRIEF_PHASE_MS: [u64; 2] = [300, 800];
@@ -161,9 +162,7 @@ pub fn steered_episodes(
     if !config.warm_up.is_zero() {
         steps.push(Action::Wait(config.warm_up).into());
     }
-    let mut table: Vec<_> = Combination::all().filter(|it| table::applies(*it, config)).collect();
-    table.shuffle(rng);
-    let mut table = table.into_iter().cycle();
+    let mut table = table::cells(config, rng).into_iter().cycle();
     for cycle in 0..cycles {
         recipes.shuffle(rng);
         let mut entries: Vec<_> = recipes.iter().copied().map(Entry::Recipe).collect();

@@ -13,7 +13,9 @@ use super::{
     replication,
 };
 use crate::nodes::selector::Selector::Controllers;
-use crate::program::condition::Condition::{Alive, CatchesUp, IsrHas, IsrLacks, LeaderIs};
+use crate::program::condition::Condition::{
+    Alive, CatchesUp, Intercepted, IsrHas, IsrLacks, LeaderIs,
+};
 use crate::program::constructors::NodeFault::{Kill, Stop};
 use crate::program::step::Action;
 
@@ -171,7 +173,7 @@ fn follower_stalls_while_joining(it: &mut Steered<'_>) {
 fn follower_restarts_while_joining(it: &mut Steered<'_>) {
     let fenced = it.fence("F");
     it.dwell(Away(F));
-    // Unlike the first request, a retry has all of the leader's partitions.
+    // Unlike its first request, the in-repo broker's retry has all of the leader's partitions.
     let lost = it.inject(&isr_requests().drop());
     let response = it.inject(&isr_responses().hold());
     let request = it.inject(&requests(Message::ALTER_PARTITION, "G", Controllers).hold());
@@ -198,7 +200,7 @@ fn follower_restarts_while_joining(it: &mut Steered<'_>) {
 /// of `G` arrives only when `F` is fenced again (R36).
 fn leader_misses_expansion(it: &mut Steered<'_>) {
     let fenced = it.fence("F");
-    // Unlike the first request, a retry has all of the leader's partitions.
+    // Unlike its first request, the in-repo broker's retry has all of the leader's partitions.
     let lost = it.inject(&isr_requests().drop());
     let unanswered = it.inject(&isr_responses().drop());
     let late = it.inject(&requests(Message::ALTER_PARTITION, "G", Controllers).hold());
@@ -208,7 +210,11 @@ fn leader_misses_expansion(it: &mut Steered<'_>) {
     it.inject(&replication("L", "F").hold());
     it.heal(&lost);
     it.until_intercepted(&unanswered);
+    // Kafka retries the same request, which has one partition. The next one has the others.
+    let next = it.inject(&isr_responses().drop_after(1));
     it.heal(&unanswered);
+    it.base.try_await(Intercepted(next.label.clone()), 3 * RETRY_MS);
+    it.heal(&next);
     it.outlast_lag();
     it.probe();
     for fault in &metadata {

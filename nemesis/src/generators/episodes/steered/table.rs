@@ -11,6 +11,7 @@
 use history::combination::{Combination, FollowerState, PartitionEvent};
 use history::risky_state::RiskyState as S;
 use rand::seq::SliceRandom as _;
+use rand_chacha::ChaCha8Rng;
 
 use super::super::EpisodeConfig;
 use super::super::faults::{Nodes, isr_requests, on};
@@ -25,8 +26,25 @@ use crate::program::step::Action;
 /// The time that separates a sample from what follows it.
 const SAMPLED_MS: u64 = 250;
 
+/// The states that no recipe holds for long enough to be probed.
+pub(super) const OWN_STATES: [FollowerState; 2] =
+    [FollowerState::FarDiverged, FollowerState::JoiningLoneLeader];
+
+/// Returns the cells that a run can have, in a random order that begins with one for each of
+/// [`OWN_STATES`].
+pub(super) fn cells(config: &EpisodeConfig, rng: &mut ChaCha8Rng) -> Vec<Combination> {
+    let mut cells: Vec<_> = Combination::all().filter(|it| applies(*it, config)).collect();
+    cells.shuffle(rng);
+    for state in OWN_STATES {
+        if let Some(at) = cells.iter().position(|it| it.state == state) {
+            cells[..=at].rotate_right(1);
+        }
+    }
+    cells
+}
+
 /// Returns false if a run cannot reach the state, or survive the event.
-pub(super) fn applies(Combination { state, event }: Combination, config: &EpisodeConfig) -> bool {
+fn applies(Combination { state, event }: Combination, config: &EpisodeConfig) -> bool {
     let is_reachable = match state {
         FollowerState::Leaving => config.lag_ms <= MAX_AWAITED_LAG_MS,
         // Its last leader must be the only other replica.

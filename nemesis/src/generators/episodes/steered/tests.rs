@@ -1,5 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use history::combination::FollowerState;
 use rand::SeedableRng as _;
 
 use super::super::tests::config;
@@ -39,6 +40,20 @@ fn cycles_have_an_episode_for_each_combination_before_they_repeat_one() {
     };
     assert_eq!(of_table.map(actions).collect::<BTreeSet<_>>().len(), Combination::all().count());
     assert_eq!(program.to_string().parse(), Ok(program));
+}
+
+#[test]
+fn first_cycle_has_the_states_that_no_recipe_reaches_and_over_many_seeds_every_cell() {
+    let mut drawn = BTreeSet::new();
+    for seed in 0..1_000 {
+        let cells = table::cells(&config(3), &mut ChaCha8Rng::seed_from_u64(seed));
+        let first = &cells[..COMBINATIONS_PER_CYCLE];
+        for state in [FollowerState::FarDiverged, FollowerState::JoiningLoneLeader] {
+            assert!(first.iter().any(|it| it.state == state), "seed {seed}: {first:?}");
+        }
+        drawn.extend(first.iter().copied());
+    }
+    assert_eq!(drawn, Combination::all().collect());
 }
 
 #[test]
