@@ -118,23 +118,38 @@ fn loss_spreads_only_from_an_election_until_the_replicas_converge() {
     }
 }
 
+impl Script {
+    fn in_mix(self, event: &Json) -> Self {
+        self.observe("lane", json!({ "lane": "a", "wall_ms": 0, "event": event }))
+    }
+
+    /// Lets the lane send an admin request that gets no response.
+    fn mix_requests(self, admin: &Json) -> Self {
+        let request = json!({ "admin": admin });
+        let write =
+            json!({ "request": request, "outcome": "no-response", "broker": 1, "sent_ns": 0 });
+        self.in_mix(&json!({ "write": write }))
+    }
+
+    fn mix_reassigns(self, replicas: Option<&[i32]>) -> Self {
+        self.mix_requests(&json!({ "reassign": { "partition": 0, "replicas": replicas } }))
+    }
+}
+
+/// Starts a run in which `t` is the topic of a lane of the mix.
+fn mix(unclean: &str) -> Script {
+    native(json!({ "acks": "all" }))
+        .in_mix(&json!({ "started": { "topic": "t", "brokers": ALL, "preset": "mix" } }))
+        .in_mix(&json!({ "defaults": { "unclean.leader.election.enable": unclean } }))
+}
+
 #[test]
 fn topic_of_the_mix_is_excused_only_by_what_its_lane_recorded() {
-    let lane = |script: Script, event: Json| {
-        script.observe("lane", json!({ "lane": "a", "wall_ms": 0, "event": event }))
-    };
     let mixed = |unclean: &str| {
-        let script = native(json!({ "acks": "all" }));
-        let script =
-            lane(script, json!({ "started": { "topic": "t", "brokers": ALL, "preset": "mix" } }));
-        let script =
-            lane(script, json!({ "defaults": { "unclean.leader.election.enable": unclean } }));
-        [1, 2, 3, 1].iter().fold(script, |it, id| it.replica(*id, (1, 0), &ALL, (5, 5)))
+        [1, 2, 3, 1].iter().fold(mix(unclean), |it, id| it.replica(*id, (1, 0), &ALL, (5, 5)))
     };
     assert!(reports(mixed("false"), SHORTER_LOG, 2));
-    let request = json!({ "admin": { "reassign": { "partition": 0, "replicas": [1, 3] } } });
-    let write = json!({ "request": request, "outcome": "no-response", "broker": 1, "sent_ns": 0 });
-    assert!(!reports(lane(mixed("false"), json!({ "write": write })), SHORTER_LOG, 2));
+    assert!(!reports(mixed("false").mix_reassigns(Some(&[1, 3])), SHORTER_LOG, 2));
     for (unclean, is_reported) in [("false", true), ("true", false)] {
         let elected = mixed(unclean).replica(2, (2, 1), &[2], (5, 5));
         assert_eq!(reports(elected, TRUNCATION, 3), is_reported, "unclean={unclean}");
@@ -143,39 +158,20 @@ fn topic_of_the_mix_is_excused_only_by_what_its_lane_recorded() {
 
 #[test]
 fn cancelled_reassignment_of_a_lane_excuses_only_the_replica_that_it_was_adding() {
-    let lane = |script: Script, event: Json| {
-        script.observe("lane", json!({ "lane": "a", "wall_ms": 0, "event": event }))
-    };
-    let admin = |script: Script, request: Json| {
-        let request = json!({ "admin": request });
-        let write =
-            json!({ "request": request, "outcome": "no-response", "broker": 1, "sent_ns": 0 });
-        lane(script, json!({ "write": write }))
-    };
-    let reassign = |script: Script, replicas: Json| {
-        admin(script, json!({ "reassign": { "partition": 0, "replicas": replicas } }))
-    };
     let adding = |initial: &[i32]| {
-        let script = native(json!({ "acks": "all" }));
-        let script =
-            lane(script, json!({ "started": { "topic": "t", "brokers": ALL, "preset": "mix" } }));
-        let script =
-            lane(script, json!({ "defaults": { "unclean.leader.election.enable": "false" } }));
-        let script = admin(script, json!({ "create": { "replicas": [initial], "configs": {} } }));
-        reassign(script, json!(ALL)).replica(1, (1, 0), &[1], (5, 5)).replica(
-            2,
-            (1, 0),
-            &[1],
-            (5, 5),
-        )
+        mix("false")
+            .mix_requests(&json!({ "create": { "replicas": [initial], "configs": {} } }))
+            .mix_reassigns(Some(&ALL))
+            .replica(1, (1, 0), &[1], (5, 5))
+            .replica(2, (1, 0), &[1], (5, 5))
     };
     let is_reported = |script: Script| {
         let script = script.replica(2, (1, 1), &[1], (0, 0));
         script.finish().broken().any(|name| name == "truncation-below-hw")
     };
     assert!(is_reported(adding(&[1, 3])));
-    assert!(!is_reported(reassign(adding(&[1, 3]), Json::Null)));
-    assert!(is_reported(reassign(adding(&[1, 2]), Json::Null)));
+    assert!(!is_reported(adding(&[1, 3]).mix_reassigns(None)));
+    assert!(is_reported(adding(&[1, 2]).mix_reassigns(None)));
 }
 
 #[test]
