@@ -148,6 +148,11 @@ causes! {
     /// A delayed AlterPartition request added a lagging replica to the ISR.
     IsrDelayedExpansion = "isr.delayed-expansion",
         parent(Cause::IsrJoinedWithoutRecords);
+    /// The controller accepted an AlterPartition request although the partition had changed, or a
+    /// proposed member had restarted or begun to shut down.
+    IsrOutdatedRequestAccepted = "isr.outdated-request-accepted",
+        title("The controller accepted an outdated request to change an ISR"),
+        rule();
     /// A member of the ISR or the ELR lacked committed records. The evidence does not show why.
     IsrMemberLackedRecords = "isr.member-lacked-records",
         rule(),
@@ -191,6 +196,12 @@ causes! {
         title("A consumer received records above the high watermark"),
         rule(),
         parent(Cause::LeaderDidNotWait);
+    /// A replica truncated a batch but kept it in its producer state, and as the leader acknowledged
+    /// the retry without appending it.
+    ProducerStateNotTruncated = "producer.state-not-truncated",
+        title("A retry was acknowledged as a duplicate of a truncated batch"),
+        rule(),
+        parent(Cause::LeaderDidNotWait);
     /// Forged Fetch requests advanced the high watermark.
     IsrSpoofedFetch = "isr.spoofed-fetch",
         parent(Cause::IsrMemberLackedRecords);
@@ -228,6 +239,10 @@ causes! {
         remedy("Free or replace the disk, and restart the broker.");
     /// After a fault on its disk, a replica lacked records at the start or in the middle of its log, and led.
     RecoveryKeptHole = "recovery.kept-hole";
+    /// A replica kept a batch that a power loss had torn, although its CRC was wrong.
+    RecoveryKeptTornBatch = "recovery.kept-torn-batch",
+        title("The recovery of a log kept a torn batch"),
+        rule();
     /// A power loss emptied a segment that the replica had rolled seconds earlier, and the replica then led.
     LogRolledSegmentNotSynced = "log.rolled-segment-not-synced",
         title("A replica did not sync a segment that it had rolled");

@@ -21,7 +21,7 @@ use crate::{Basis, Diagnosis, Violation, diagnose};
 /// Each recording, with the cause of its first diagnosis and the node that broke the rule.
 const TRUTH: &[(&str, &str, &str)] = &[
     ("r4-no-epoch-clause", "isr.joined-without-records", "n2"),
-    ("r7-update-on-diverging", "follower.not-truncated", "n2"),
+    ("r7-update-on-diverging", "follower.not-truncated", "n1"),
     ("r9-maximal-is-isr", "leader.did-not-wait", "n1"),
     ("r10-assume-success", "leader.hw-passed-member", "n1"),
     ("r19-no-min-isr", "leader.committed-below-min-isr", "n1"),

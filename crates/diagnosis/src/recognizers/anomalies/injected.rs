@@ -1,17 +1,13 @@
 //! Recognizes the anomalies that a run's own faults and configs produce in a correct cluster.
 
 use checkers::model::producer_expiry::ExpiredRetries;
-use history::{Effect, OnDisk};
+use history::Effect;
 
 use super::patterns::Symptom;
 use crate::causes::Cause;
 use crate::finding::{Basis, Conclusion};
 
 impl Symptom<'_> {
-    fn disk(&self) -> Option<&OnDisk> {
-        self.history.disks.iter().find(|disk| self.example.ops.contains(&disk.index))
-    }
-
     /// Matches only the replica that a fault corrupted.
     pub(crate) fn corrupted_replica(&self) -> Option<Conclusion> {
         let node = &self.disk()?.value.node;

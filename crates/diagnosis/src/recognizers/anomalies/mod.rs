@@ -66,6 +66,7 @@ const OF_EXPIRED_RECORD: &[R] =
 /// counts. A cause needs a signature in `causes/table.rs` for each such rule.
 const RECOGNIZERS: &[(&[A], &[R], Recognizer)] = &[
     (&[A::DamagedBatch], &[], |it| it.corrupted_replica()),
+    (&[A::CorruptRecord, A::DamagedBatch], &[], |it| it.kept_torn_batch()),
     (&[A::LeftoverSettings], OF_FORMER_CONFIGS, |it| it.configs_of_deleted_topic()),
     (&[A::WrongAnswer], &[], |it| it.configs_gained_in_restart()),
     (&[A::HwRegression, A::HwViolation, A::ReplicaDivergence, A::TruncationBelowHw], &[], |it| {

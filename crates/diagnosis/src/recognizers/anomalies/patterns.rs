@@ -15,7 +15,7 @@ use checkers::model::starvation::stalled;
 use history::conformance::Observation;
 use history::topic_of;
 use history::wait::{PartitionState, WaitValue};
-use history::{At, History, NodeEvent, NodeLogValue, Probe};
+use history::{At, History, NodeEvent, NodeLogValue, OnDisk, Probe};
 
 use crate::causes::Cause;
 use crate::evidence::faults::{Fault, has_restarted};
@@ -130,6 +130,10 @@ impl Symptom<'_> {
         // A node replays only what happened before it started.
         let is_later = conclusion.events.iter().all(|index| *index < restart.end().index);
         is_later.then(|| conclusion.citing([restart.injected().index]))
+    }
+
+    pub(super) fn disk(&self) -> Option<&OnDisk> {
+        self.history.disks.iter().find(|disk| self.example.ops.contains(&disk.index))
     }
 
     pub(crate) fn wait(&self) -> Option<&At<WaitValue>> {

@@ -11,6 +11,7 @@ mod holes;
 pub(crate) mod lane_losses;
 pub(crate) mod logged_elections;
 mod reassignments;
+mod remembered_batches;
 
 use history::Effect;
 
@@ -23,6 +24,7 @@ use self::emptied_logs::truncated_when_empty;
 use self::holes::{kept_by_recovery, kept_without_start};
 use self::logged_elections::{elected_from_elr, elected_from_isr, elected_outside_isr};
 use self::reassignments::elected_after_removal;
+use self::remembered_batches::acknowledged_after_truncation;
 use super::anomalies::client::early_ack;
 use super::anomalies::replicas::divergence::untruncated_follower;
 use super::anomalies::transactions::hidden_records;
@@ -76,6 +78,7 @@ const RULES: &[(Rule, Mechanism)] = &[
     (delayed_expansion, Mechanism::ElectedOutOfSync),
     (elected_after_removal, Mechanism::ElectedOutOfSync),
     (spoofed_fetch, Mechanism::Truncated),
+    (acknowledged_after_truncation, Mechanism::Truncated),
     (
         |it| first_broken_rule(it).filter(|_| it.failover.was_in_isr() == Some(true)),
         Mechanism::Truncated,

@@ -273,13 +273,16 @@ fn untruncated(case: &Case, dropped: &Dropped<'_>, id: i32, kept: i32) -> Option
             .find(|it| it.is_in_isr && epochs.contains(&it.joined.value.leader_epoch))?;
         Some(timeline.history.brokers.name(joined.joined.value.leader?))
     };
-    let (leader, node) = (appended.or_else(joined)?, case.new_leader());
+    let (has_appended, node) = (appended.is_some(), case.new_leader());
+    let leader = appended.or_else(joined)?;
     let text = format!(
         "{node} kept its divergent records of epoch {kept} in place of {}, and leader {leader} counted it \
          as in sync without a truncation.",
         case.records()
     );
-    Some(Conclusion::new(Cause::FollowerNotTruncated, Basis::Observed, text).blaming(node))
+    // Until the follower appends, each of its fetches shows the divergence to the leader.
+    let blamed = if has_appended { node } else { &leader };
+    Some(Conclusion::new(Cause::FollowerNotTruncated, Basis::Observed, text).blaming(blamed))
 }
 
 /// Matches if a sample lists broker `id` as a member of a state that is not older than the commit.

@@ -9,7 +9,7 @@ use checkers::ControllerRule as Rule;
 use checkers::Example;
 use checkers::model::replicas::Sample;
 use checkers::model::timeline::{Claim, Source};
-use history::{Effect, Probe};
+use history::{Effect, IsrChangeValue, Probe};
 
 use super::exposure::{Exposed, Exposure, blame_controller, uncommitted_ns};
 use super::members::{Lack, Member, is_below_min_isr};
@@ -25,6 +25,7 @@ pub(crate) fn broken_rule<'t>(
 ) -> Option<Conclusion> {
     use AnomalyKind::{
         AckUnderReplicated, HwViolation, IllegalDecision, IsrInvalid, MissingLeaderEpoch,
+        UncheckedIsrChange,
     };
     match anomaly {
         AckUnderReplicated | HwViolation | IsrInvalid if !timeline.has_false_offsets => {
@@ -32,6 +33,7 @@ pub(crate) fn broken_rule<'t>(
         }
         IllegalDecision => illegal_decision(timeline, example),
         MissingLeaderEpoch => unreported_epoch(timeline, example),
+        UncheckedIsrChange => accepted_request(timeline, example),
         _ => None,
     }
 }
@@ -63,6 +65,19 @@ fn illegal_decision(timeline: &Timeline<'_>, example: &Example) -> Option<Conclu
     let (_, cause, predicate) =
         rules.into_iter().find(|it| example.check.as_deref() == Some(it.0.id()))?;
     Some(blame_controller(timeline, index, Conclusion::new(cause, Basis::Observed, ""), predicate))
+}
+
+fn accepted_request(timeline: &Timeline<'_>, example: &Example) -> Option<Conclusion> {
+    let change = timeline.history.isr_changes.iter().find(|it| example.ops.contains(&it.index))?;
+    let IsrChangeValue { by, controller, isr, .. } = &change.value;
+    let text = format!(
+        "Controller {controller} changed the ISR to {} at an outdated request of leader {by}.",
+        node_list(&isr.iter().map(|it| it.0).collect::<Vec<_>>())
+    );
+    Some(
+        Conclusion::new(Cause::IsrOutdatedRequestAccepted, Basis::Observed, text)
+            .blaming(controller),
+    )
 }
 
 /// Matches if the decision at `index` only empties the ELR, while a replica changes its directory.

@@ -5,3 +5,4 @@ pub(crate) mod logged_causes;
 pub(crate) mod lookups;
 pub(crate) mod restarts;
 pub(crate) mod tiered_storage;
+pub(crate) mod torn_batches;
