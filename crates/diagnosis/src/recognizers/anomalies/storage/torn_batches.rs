@@ -7,24 +7,18 @@ use crate::finding::{Basis, Conclusion};
 use crate::recognizers::anomalies::patterns::Symptom;
 
 impl Symptom<'_> {
-    /// Matches only damage at the very offset of a tear. A consumer's error names no replica, and
-    /// not always the partition.
+    /// Matches only damage at the very offset of a tear. A consumer's error names no replica.
     pub(crate) fn kept_torn_batch(&self) -> Option<Conclusion> {
-        let (disk, key) = (self.disk().map(|it| &it.value), self.example.key.as_deref());
+        let (disk, log) = (self.disk().map(|it| &it.value), self.example.key.as_deref()?);
         let damaged = disk.map_or(&self.example.offsets, |it| &it.damaged);
         let faults = self.faults.iter().rev().filter(|it| {
             it.has_any(&[Effect::UnsyncedDataLoss]) && self.follows(it.injected().index)
         });
         let mut tears = faults.flat_map(|fault| {
-            fault.nodes().iter().flat_map(move |node| {
-                let logs = fault.torn_logs(node).into_iter().flatten();
-                logs.filter_map(move |log| Some((fault, node, log, fault.lost_from(node, log)?)))
-            })
+            fault.nodes().iter().filter_map(move |it| Some((fault, it, fault.lost_from(it, log)?)))
         });
-        let (fault, node, log, offset) = tears.find(|(_, node, log, offset)| {
-            disk.is_none_or(|it| it.node == **node)
-                && key.is_none_or(|it| it == *log)
-                && damaged.contains(offset)
+        let (fault, node, offset) = tears.find(|(_, node, offset)| {
+            disk.is_none_or(|it| it.node == **node) && damaged.contains(offset)
         })?;
         let text = format!(
             "{node} did not discard the batch at offset {offset} of {log}, which `{}` had torn, when \
