@@ -9,13 +9,14 @@
 //!
 //! Retention may have removed the records before the consumer's first one. They count as missing
 //! only if the on-disk logs rule that out. Otherwise they make the verdict unknown, unless the
-//! history permits their deletion. The run's retention rules it out too, which the ledger reports for
-//! an acknowledged record, and this checker for one that was only consumed.
+//! history permits their deletion. The run's retention rules it out too. For an acknowledged record,
+//! the ledger decides that.
 //!
 //! Values of aborted transactions are exempt, because reading them is `G1a`. So are those of
 //! indeterminate transactions in imported histories, which do not tell `read_uncommitted` consumers
 //! apart.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use history::{NEVER, Outcome, RecordId};
@@ -24,6 +25,8 @@ use crate::checks::checker::{Checker, per_partition};
 use crate::checks::findings::Findings;
 use crate::model::order::passes::{Pass, Start};
 use crate::model::order::{PartitionOrder, Record, ValueId};
+use crate::model::survival::queue::QueueEvidence;
+use crate::model::survival::{Fate, fate};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::sentence::Sentence;
@@ -70,6 +73,14 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let mut gone: BTreeMap<Record, (u32, &Pass)> = BTreeMap::new();
     // For each record id, the 1-based number of the last pass that returned it.
     let mut returned = vec![0; order.record_ids().len()];
+    let evidence = LazyCell::new(|| QueueEvidence::new(order));
+    let mut lost_writes = BTreeMap::new();
+    let mut is_lost_write = |value: ValueId| {
+        *lost_writes.entry(value).or_insert_with(|| {
+            let send = order.writer_op(value).filter(|op| op.outcome == Outcome::Ok);
+            send.is_some_and(|send| matches!(fate(&*evidence, (value, send)), Fate::Lost(_)))
+        })
+    };
     for (number, pass) in (1..).zip(order.passes()) {
         let Start::Beginning(assign) = pass.start else {
             continue;
@@ -89,8 +100,9 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         let head = head.take(if delivered.before[begin] < limit { begin } else { 0 });
         let mut is_undecided = false;
         for (id, line) in head.filter(|(id, line)| *line < limit && must_remain(*id)) {
-            if is_unreported(order, order.record(id).value) {
-                gone.entry(order.record(id)).or_insert((line, pass));
+            let record = order.record(id);
+            if is_unreported(order, record.value) || is_lost_write(record.value) {
+                gone.entry(record).or_insert((line, pass));
             } else {
                 is_undecided = true;
             }
