@@ -33,7 +33,7 @@ impl<'a> LastStable<'a> {
     pub(crate) fn read(
         &mut self,
         read: &'a LogRead,
-        log: &Log,
+        log: &mut Log,
         transactions: &Transactions,
         now: &mut Now,
     ) {
@@ -48,8 +48,7 @@ impl<'a> LastStable<'a> {
             last_stable: ahead.map_or(last_stable, |it| it.offset.saturating_add(1)),
             ..sample
         };
-        let is_open = |it: &TxnRecord| transactions.state(Some(it.txn)) == TxnState::Open;
-        for record in log.txn_records(read.log_start).filter(is_open) {
+        for record in log.open_records(read.log_start, transactions) {
             self.open.entry((partition, record)).or_default().push(last);
         }
         if let Some(record) = ahead {

@@ -172,6 +172,9 @@ pub(super) struct Log {
     keys: BTreeMap<Option<u8>, Vec<u32>>,
     in_flight: BTreeSet<u32>,
     committed: BTreeMap<i64, Entry>,
+    /// The offsets in `committed` that may belong to an open transaction, so that a read need not
+    /// visit the others.
+    may_be_open: BTreeSet<i64>,
     /// By record ID, the offsets at which an attempt may have left a copy that no read has shown.
     unplaced: BTreeMap<u32, Range<i64>>,
     unreplicated: Vec<Unreplicated>,
@@ -350,6 +353,7 @@ impl Log {
         }
         self.committed
             .insert(offset, Entry { id, index: now.index, seen: None, confirmed: now.index });
+        self.may_be_open.insert(offset);
         let Some(sent) = self.sent.get_mut(&id) else { return };
         sent.offsets.insert(offset);
         let subject = Subject::record(id, offset);
@@ -420,10 +424,22 @@ impl Log {
     /// Iterates over the records from `log_start` on that hold back the last stable offset while their
     /// transaction is open. A deleted record does not, and a second copy may belong to another one.
     pub(super) fn txn_records(&self, log_start: i64) -> impl Iterator<Item = TxnRecord> {
-        self.committed.range(log_start..).filter_map(move |(&offset, &Entry { id, .. })| {
-            let sent = self.sent.get(&id).filter(|it| !it.may_repeat)?;
-            Some(TxnRecord { txn: sent.txn?, written: sent.index, record: Record { id, offset } })
-        })
+        self.committed.range(log_start..).filter_map(|(offset, it)| self.txn_record(*offset, it.id))
+    }
+
+    /// Returns those of [`Self::txn_records`] whose transaction is open. None opens again.
+    fn open_records(&mut self, log_start: i64, transactions: &Transactions) -> Vec<TxnRecord> {
+        let record = |offset: &i64| self.txn_record(*offset, self.committed.get(offset)?.id);
+        let is_open = |it: &TxnRecord| transactions.state(Some(it.txn)) == TxnState::Open;
+        let mut open: Vec<_> = self.may_be_open.iter().filter_map(record).filter(is_open).collect();
+        self.may_be_open = open.iter().map(|it| it.record.offset).collect();
+        open.retain(|it| it.record.offset >= log_start);
+        open
+    }
+
+    fn txn_record(&self, offset: i64, id: u32) -> Option<TxnRecord> {
+        let sent = self.sent.get(&id).filter(|it| !it.may_repeat)?;
+        Some(TxnRecord { txn: sent.txn?, written: sent.index, record: Record { id, offset } })
     }
 
     /// Returns false if the record at `offset` is known not to be the first of a transaction.
@@ -511,11 +527,13 @@ impl Log {
         let start = read.log_start.max(earliest);
         let end = read.bounds.filter(|_| now.is_closing).map_or(i64::MAX, |(_, end)| end);
         let returned: BTreeSet<i64> = read.records.iter().map(|it| it.offset).collect();
+        // A read of the tail says nothing of the retained records before it. Visiting those would make
+        // a long run's check quadratic.
+        let first_covered = read.from.min(end).max(start);
+        let covered = self.committed.range(..start).chain(self.committed.range(first_covered..));
         // A consumer starts at the earliest offset, whatever a Fetch would return below it.
-        let absent = self
-            .committed
-            .iter()
-            .filter(|&(&offset, _)| offset < earliest || !returned.contains(&offset));
+        let absent =
+            covered.filter(|&(&offset, _)| offset < earliest || !returned.contains(&offset));
         let mut has_removals = false;
         for (offset, entry) in absent.map(|(offset, it)| (*offset, *it)).collect::<Vec<_>>() {
             let Some(sent) = self.sent.get(&entry.id) else { continue };
