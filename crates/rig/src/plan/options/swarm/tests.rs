@@ -43,6 +43,20 @@ fn small_indexes_are_not_chosen_for_kafka() {
 }
 
 #[test]
+fn only_kafka_always_gets_a_light_load_and_a_long_timeout() {
+    for (system, expected) in [(SystemKind::Highwater, false), (SystemKind::Kafka, true)] {
+        let environment = Environment { system, ..environment() };
+        let is_light = |it: PlanPatch| {
+            it.workload.rate.is_some_and(|rate| rate <= 100.0)
+                && it.producer.delivery_timeout.is_some_and(|timeout| timeout.as_secs() == 10)
+        };
+        assert_eq!((0..50).map(|seed| draw(seed, &environment, "")).all(is_light), expected);
+        let own = draw(0, &environment, "--rate 900 --delivery-timeout 1s");
+        assert_eq!((own.workload.rate, own.producer.delivery_timeout), (None, None));
+    }
+}
+
+#[test]
 fn generated_flags_are_deterministic_and_vary_by_seed() {
     assert_eq!(draw(7, &environment(), ""), draw(7, &environment(), ""));
     let all: BTreeSet<String> =
