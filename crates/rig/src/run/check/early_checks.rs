@@ -6,29 +6,33 @@
 //!
 //! The checks run in another process of this program, so that the rig's memory does not grow with the
 //! history. Each line of its input requests a check, and it responds with a line of JSON. Every check
-//! reads the whole history, so the pauses grow as well, and bound their share of the CPU.
+//! reads the whole history, so the interval grows as well, and bounds their share of the CPU. It
+//! depends on a check's CPU time, because one that a busy host has delayed took nothing from the run.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use checkers::{Class, Verdict};
+use checkers::{Class, Detail};
+use cluster::cpu_time;
+use history::History;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::Command;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 use tracing::warn;
 
-use super::judge::judge;
+use super::judge::read_history;
 
 /// The first argument of the checking process. The second is the history.
 pub const ARGUMENT: &str = "--check-while-running";
 const REUSED_OFFSET: &str = "inconsistent-offsets";
-const FIRST_BLACK_BOX_PAUSE: Duration = Duration::from_millis(500);
-const PAUSE: Duration = Duration::from_secs(45);
-/// A pause lasts at least this many times as long as the check before it.
-const MIN_PAUSE_FACTOR: u32 = 5;
+/// The time from the start of one check to that of the next.
+const INTERVAL: Duration = Duration::from_secs(45);
+const FIRST_BLACK_BOX_INTERVAL: Duration = Duration::from_millis(500);
+/// The interval is at least this multiple of the CPU time of its check.
+const MIN_INTERVAL_FACTOR: u32 = 5;
 
 /// Reports each violation of safety in the growing `history` once. Resolves only if one ends the faults.
 pub(crate) async fn report(history: PathBuf, is_black_box: bool) {
@@ -39,8 +43,8 @@ pub(crate) async fn report(history: PathBuf, is_black_box: bool) {
 }
 
 async fn follow(history: &Path, is_black_box: bool) -> io::Result<()> {
-    let mut pause = if is_black_box { FIRST_BLACK_BOX_PAUSE } else { PAUSE };
-    sleep(pause).await;
+    let mut interval = if is_black_box { FIRST_BLACK_BOX_INTERVAL } else { INTERVAL };
+    sleep(interval).await;
     let mut command = Command::new(std::env::current_exe()?);
     command.arg(ARGUMENT).arg(history).env("RAYON_NUM_THREADS", "1").process_group(0);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
@@ -48,8 +52,10 @@ async fn follow(history: &Path, is_black_box: bool) -> io::Result<()> {
     let pipes = checker.stdin.take().zip(checker.stdout.take());
     let (mut requests, responses) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
     let (mut responses, mut reported) = (BufReader::new(responses).lines(), BTreeSet::new());
+    let pid = checker.id().map(u32::cast_signed);
+    let spent = || pid.and_then(cpu_time).unwrap_or_default();
     loop {
-        let started = Instant::now();
+        let (started, spent_before) = (Instant::now(), spent());
         requests.write_all(b"\n").await?;
         let response = responses.next_line().await?.ok_or(io::ErrorKind::UnexpectedEof)?;
         let mut found: Vec<String> = serde_json::from_str(&response)?;
@@ -62,8 +68,9 @@ async fn follow(history: &Path, is_black_box: bool) -> io::Result<()> {
             let found = found.join(", ");
             warn!("the history so far violates safety ({found}); Ctrl-C gives the verdict now");
         }
-        pause = PAUSE.min(pause + pause / 2).max(started.elapsed() * MIN_PAUSE_FACTOR);
-        sleep(pause).await;
+        let cost = spent().saturating_sub(spent_before);
+        interval = INTERVAL.min(interval + interval / 2).max(cost * MIN_INTERVAL_FACTOR);
+        sleep_until(started + interval).await;
     }
 }
 
@@ -71,13 +78,14 @@ async fn follow(history: &Path, is_black_box: bool) -> io::Result<()> {
 pub fn serve(history: &Path) -> io::Result<()> {
     io::stdin().lines().try_for_each(|_| {
         // The final check reports a history that cannot be read.
-        let found = judge(history, &[]).map_or_default(|verdict| violations(&verdict));
+        let found = read_history(history).map_or_default(|history| violations(&history));
         writeln!(io::stdout(), "{}", serde_json::json!(found))
     })
 }
 
 /// An unfinished history lacks the recovery, so only safety counts.
-fn violations(verdict: &Verdict) -> Vec<String> {
+fn violations(history: &History) -> Vec<String> {
+    let verdict = diagnosis::judge(history, &Detail::FindingsOnly.into());
     let is_safety = |name: &&str| verdict.anomalies[*name].class == Class::Safety;
     verdict.broken().filter(is_safety).map(str::to_owned).collect()
 }
@@ -99,7 +107,7 @@ mod tests {
             });
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(file.path(), lines.collect::<String>() + r#"{"index":4,"ti"#).unwrap();
-            assert_eq!(violations(&judge(file.path(), &[]).unwrap()), expected);
+            assert_eq!(violations(&read_history(file.path()).unwrap()), expected);
         }
     }
 }
