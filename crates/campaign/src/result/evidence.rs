@@ -4,11 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::{Class, GapOrigin, Validity};
-use checkers::{LaneReport, Verdict};
+use checkers::{LaneReport, Verdict, first_of};
 use diagnosis::Identified;
 use serde::{Deserialize, Serialize};
 
 use super::finding::{Finding, INCONCLUSIVE, LANES};
+
+/// The reasons of one checker that a line of a summary has room for. The run's verdict has the rest.
+const MAX_REASONS: usize = 3;
 
 /// Returns true if neither the host nor the test explains a gap of `origin`.
 pub(crate) const fn is_open(origin: GapOrigin) -> bool {
@@ -102,7 +105,7 @@ impl Execution {
         for (name, checker) in &verdict.checkers {
             if !checker.reasons.is_empty() {
                 let reasons = checker.reasons.iter().map(checkers::Sentence::with_lines);
-                self.reasons.insert(name.clone(), reasons.collect::<Vec<_>>().join("; "));
+                self.reasons.insert(name.clone(), first_of(reasons, MAX_REASONS).join("; "));
             } else if checker.valid == Validity::Unknown
                 || checker.anomalies.iter().any(is_undecided)
             {
