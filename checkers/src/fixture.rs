@@ -82,13 +82,18 @@ impl Fixture {
 
     /// Like [`Self::read`], after a seek that shows that the consumer has skipped nothing.
     pub(crate) fn read_from_start(&mut self, values: &[i64]) -> &mut Self {
+        self.seek_to_start().read(values)
+    }
+
+    /// Records a seek to the beginning by the consumer of the next read.
+    pub(crate) fn seek_to_start(&mut self) -> &mut Self {
         // The process that `read_at` chooses, two events later.
         let process = 1002 + self.events.len();
         for kind in ["invoke", "ok"] {
             self.push(process, kind, "assign", json!(["t-0"]));
             self.events.last_mut().unwrap()["seek-to-beginning"] = json!(true);
         }
-        self.read(values)
+        self
     }
 
     /// Reads (offset, value) pairs from the beginning.

@@ -7,6 +7,7 @@
 //! 3. It is a loss of a lane's records, or a consequence of one.
 //! 4. It is a consequence of an election that dropped committed records of its partition.
 //! 5. The timeline of its partition shows the rule of replication that was broken.
+//! 6. It is a loss of records that were only consumed, apart from the other losses of its partition.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -24,7 +25,7 @@ use crate::evidence::course::Course;
 use crate::evidence::cuts::cuts;
 use crate::evidence::failover::Failover;
 use crate::evidence::faults::{Fault, faults};
-use crate::evidence::losses::{Loss, losses};
+use crate::evidence::losses::{Loss, group, losses, vanished};
 use crate::evidence::timeline::{Partitions, Timeline, with_partitions};
 use crate::finding::anomaly_order::rank;
 use crate::finding::{Basis, Conclusion};
@@ -129,8 +130,11 @@ impl<'a> Diagnosed<'a> {
         let key = |loss: &Loss<'_>| {
             losses::evidence(&evidence.case(loss, partitions.of_clients(loss.partition)))
         };
+        let incident = |loss: &Loss<'_>| {
+            Incident::new(&evidence.case(loss, partitions.of_clients(loss.partition)))
+        };
         for loss in losses(history, verdict, key) {
-            self.add(Incident::new(&evidence.case(&loss, partitions.of_clients(loss.partition))));
+            self.add(incident(&loss));
         }
         for it in self.occurrences.iter_mut().filter(|it| it.is_open()) {
             let Some(example) = &it.located() else { continue };
@@ -140,6 +144,15 @@ impl<'a> Diagnosed<'a> {
         self.add_lane_losses(evidence);
         self.add_cuts(evidence);
         self.add_broken_rules(partitions);
+        let anomaly = AnomalyKind::ReadUncommittedHw.name();
+        let open = self.occurrences.iter().filter(|it| it.is_open() && it.anomaly == anomaly);
+        let examples: Vec<_> = open.map(|it| it.example.clone().into_owned()).collect();
+        let (records, reads) = vanished(history, &examples);
+        for incident in group(history, anomaly, records, &reads, key).iter().map(incident) {
+            if incident.diagnosis.basis != Basis::Unknown {
+                self.add(incident);
+            }
+        }
     }
 
     /// Returns the anomaly of the first occurrence that `incident` explains.

@@ -68,7 +68,7 @@ pub(crate) fn losses<'a, K: PartialEq>(
             _ if !verdict.broken().any(|name| name == anomaly) => continue,
             "lost-write" => (checkers::lost_records(history), Reads::new()),
             "inconsistent-offsets" => (overwritten(history), Reads::new()),
-            _ => vanished(history, verdict, anomaly),
+            _ => vanished(history, &verdict.anomalies[anomaly].examples),
         };
         records.retain(|record| !explained.contains(&record.partition));
         explained.extend(records.iter().map(|record| record.partition));
@@ -112,9 +112,8 @@ fn overwritten(history: &History) -> Vec<LostRecord> {
     records
 }
 
-/// Returns the records in the examples of `anomaly`, which were read and then disappeared.
-fn vanished(history: &History, verdict: &Verdict, anomaly: &str) -> (Vec<LostRecord>, Reads) {
-    let examples = &verdict.anomalies[anomaly].examples;
+/// Returns the records in `examples`, which were read and then disappeared.
+pub(crate) fn vanished(history: &History, examples: &[Example]) -> (Vec<LostRecord>, Reads) {
     let first_event = |example: &Example| example.ops.iter().min().copied();
     let times = times_of(history, examples.iter().filter_map(first_event));
     let mut reads = Reads::new();

@@ -864,6 +864,27 @@ fn early_retention_needs_an_undated_segment_and_its_trigger_on_the_same_node() {
 }
 
 #[test]
+fn consumed_record_below_a_lost_write_has_its_own_cause() {
+    let (undated, advanced) = ("retention.time-index-lost", "log.start-offset-advanced");
+    for (base, cause) in [(0, undated), (1, advanced)] {
+        let mut fixture = Fixture::default();
+        fixture.observe("run-config", json!({}));
+        for kind in ["invoke", "info"] {
+            fixture.push(10, kind, "send", json!([["send", "t-0", 10]]));
+        }
+        fixture.send(1, 11).leader(1, 0, 2, &[1]).with("high_watermark", json!(2)).read(&[10, 11]);
+        fixture.fault("power-off", "n1").heal().log("n1", "undated-segment-deletion", base);
+        fixture.send(2, 12).leader(1, 0, 3, &[1]).with("high_watermark", json!(3));
+        fixture.with("log_start", json!(2)).observe("closing", json!({}));
+        fixture.seek_to_start().read_at(&[(2, 12)]);
+        let found = fixture.diagnoses();
+        let at = |offset| found.iter().find(|it| it.offsets == Some((offset, offset))).unwrap();
+        assert_eq!([&at(0).anomaly, &at(1).anomaly], ["read-uncommitted-hw", "lost-write"]);
+        assert_eq!([&at(0).cause, &at(1).cause], [cause, undated]);
+    }
+}
+
+#[test]
 fn reused_offsets_imply_a_failover_only_with_a_fault_and_another_broker() {
     let (one, two) = (json!({ "n1": 1 }), json!({ "n1": 1, "n2": 2 }));
     for (brokers, has_fault, expected) in
