@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 
 use history::lane::{Outcome, Producer, Reply, Request, Txn, TxnRequest, Write};
 
-use super::rules::broken::{Now, Subject};
+use super::rules::broken::{Detail, Now, Subject};
 use super::rules::register::Certainty;
 use super::rules::rule::Rule;
 
@@ -163,7 +163,8 @@ impl Transactions {
                 "the coordinator has forgotten epoch {} of producer {}",
                 known.epoch, known.id
             );
-            now.report(Rule::EpochRegressed, Some(index), text);
+            let subject = Subject::default().with(Detail::UnknownTransactionalId, found.is_none());
+            now.report_on(subject, Rule::EpochRegressed, Some(index), text);
         }
     }
 

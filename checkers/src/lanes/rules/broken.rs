@@ -32,6 +32,8 @@ pub enum Detail {
     ClassicOwner,
     /// `OffsetForLeaderEpoch` did not know the epoch.
     UnknownEpoch,
+    /// The coordinator did not know the transactional ID.
+    UnknownTransactionalId,
     /// A deleted record would have matched the timestamp of the lookup.
     DeletedMatch,
     /// A Metadata response lacks some partitions of the topic.

@@ -47,6 +47,27 @@ fn late_batch_is_blamed_on_a_deposed_coordinator_only_if_its_broker_lacked_metad
 }
 
 #[test]
+fn unknown_transactional_id_is_blamed_on_a_load_only_just_after_one_broker_led_and_followed() {
+    let logged = |node, event, line, partition| json!({"node-log": {"node": node, "event": event, "line": line, "partition": partition}});
+    let (own, other) = ("__transaction_state-0", "__transaction_state-1");
+    let (elected, deposed) = (logged("n1", "election", 5, own), logged("n1", "following", 9, own));
+    let of_data = [logged("n1", "election", 5, "t-0"), logged("n1", "following", 9, "t-0")];
+    for (events, found, context) in [
+        (json!([elected, deposed]), Json::Null, ".interrupted-load"),
+        (json!([elected, deposed]), producer(0), ""),
+        (json!([elected, sleep(6), deposed]), Json::Null, ""),
+        (json!([logged("n1", "following", 2, own), elected]), Json::Null, ""),
+        (json!([elected, logged("n2", "following", 9, own)]), Json::Null, ""),
+        (json!([elected, logged("n1", "following", 9, other)]), Json::Null, ""),
+        (json!(of_data), Json::Null, ""),
+    ] {
+        let kept = json!({"defaults": {"transactional.id.expiration.ms": "604800000"}});
+        let found = ids(&json!([kept, init(1), events, {"transactional": {"producer": found}}]));
+        assert_eq!(found, [format!("lane.epoch-regressed{context}")], "{events}");
+    }
+}
+
+#[test]
 fn hanging_transaction_is_blamed_on_a_recreation_only_if_a_broker_lacked_metadata_then() {
     let unmet = json!({"unmet": {"goal": "stable-log", "expiry": "elapsed", "state": ""}});
     for (events, context) in [

@@ -543,6 +543,10 @@ causes! {
             "lane.hanging-transaction.deposed-coordinator",
             "lane.uncommitted-record.deposed-coordinator",
         ]);
+    /// A coordinator did not know a transactional ID, just after a broker had been elected for a
+    /// partition of the transaction log and deposed again. It probably served what it had loaded until then.
+    TransactionInterruptedLoad = "transaction.interrupted-load",
+        lanes(&["lane.epoch-regressed.interrupted-load"]);
     /// A topic was recreated while a broker's metadata was delayed, and a transaction then never ended
     /// in it. That broker probably sent the marker to the deleted topic.
     TransactionMarkerForDeletedTopic = "transaction.marker-for-deleted-topic",

@@ -50,6 +50,7 @@ done
 # The issues that these show name no scenario.
 record kafka-17754-delayed-end-txn/version-1
 record "$recorded/delayed-end-txn-in-a-lane.toml"
+record "$examples/interrupted-load.toml"
 record "$examples/lookup-after-remote-deletion.toml"
 record "$examples/lookup-after-truncation.toml"
 record "$examples/migration-during-rebalance.toml"

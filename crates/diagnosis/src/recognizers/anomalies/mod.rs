@@ -75,6 +75,7 @@ const RECOGNIZERS: &[(&[A], &[R], Recognizer)] = &[
     (&[A::G1a, A::WrongCompaction], &[], |it| it.missed_while_away()),
     (&[], OF_MISSING_MARKER, |it| it.marker_skipped_in_lane()),
     (&[], &[R::HangingTransaction, R::UncommittedRecord], |it| it.deposed_coordinator()),
+    (&[], &[R::EpochRegressed], |it| it.interrupted_load()),
     (&[], &[R::HangingTransaction], |it| it.marker_for_deleted_topic()),
     (&[A::LostWrite, A::WrongDeletion], &[R::DeletedEarly, R::VanishedRecord], |it| {
         it.read_after_undated_segment()

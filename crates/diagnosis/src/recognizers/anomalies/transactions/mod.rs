@@ -1,6 +1,9 @@
 //! Determines the causes of transactional anomalies from the markers in the final logs and from
 //! samples of the last stable offset (LSO).
 
+mod interrupted_loads;
+pub(crate) mod markers;
+
 use std::collections::BTreeSet;
 
 use checkers::model::held_requests::{Api, HeldRequests};
@@ -275,4 +278,3 @@ fn duplicate_output(history: &History, txns: &[OpId]) -> Option<Conclusion> {
         inferred(Cause::TransactionOffsetsNotApplied, text)
     })
 }
-pub(crate) mod markers;
