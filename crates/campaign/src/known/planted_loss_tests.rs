@@ -40,7 +40,6 @@ const WITHOUT_PARTITION: &[(&str, &[&str])] = &[
             "cleared-elr-of-deleted-topic",
             "deleted-offline-topic",
             "full-index-on-follower",
-            "interrupted-load",
             "leader-cannot-open-its-log",
             "removed-voter-responds",
             "stray-log-with-cleaner-checkpoint",
