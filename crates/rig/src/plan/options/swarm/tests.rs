@@ -123,8 +123,11 @@ fn all_choices_occur_and_kafka_gets_only_supported_configs() {
     let kafka = Environment { system: SystemKind::Kafka, ..environment() };
     let all: String = (0..300).map(|seed| words(&draw(seed, &kafka, ""))).collect();
     assert!(all.contains("nemesis-rhythm=incidents") && all.contains("nemesis-rhythm=bursts"));
+    let own: String = (0..300).map(|seed| words(&draw(seed, &environment(), ""))).collect();
     for choice in load::options().concat() {
-        assert!(all.contains(&choice.flag()), "{choice:?}");
+        let flag = choice.flag();
+        assert!(own.contains(&flag), "{flag}");
+        assert_eq!(all.contains(&flag), flag != "--delivery-timeout=5s", "{flag}");
     }
     for (name, values) in TOPIC_CONFIGS.iter().chain(BROKER_CONFIGS).chain(CONSUMER_CONFIGS) {
         for value in *values {
