@@ -107,7 +107,7 @@ impl Draw<'_> {
         }
     }
 
-    /// Limits the load to what up to eight JVMs that have just started can serve on two cores.
+    /// Lightens the load of Kafka, whose up to eight JVMs have just started.
     pub(super) fn jvm_load(&mut self) {
         if self.system == SystemKind::Kafka {
             self.remove(|choice| match choice {
