@@ -148,16 +148,13 @@ impl PipelinedProducer {
     async fn send_round(&mut self, add_new: bool) -> Result<(), WireError> {
         let producer = self.router.producer_id().await?;
         let leaders = self.router.leaders().await?;
-        let addresses: Vec<&String> = leaders.values().collect();
-        let Some(address) = addresses.choose(&mut self.rng).copied().cloned() else {
+        let led = leaders.iter().filter_map(|((topic, partition), leader)| {
+            Some((self.context.partitions.index(topic, *partition)?, leader.as_str()))
+        });
+        let Some((address, indexes)) = choose_round(led, &self.windows, add_new, &mut self.rng)
+        else {
             return Ok(());
         };
-        let led = leaders.iter().filter(|(_, leader)| **leader == address);
-        let mut indexes: Vec<usize> = led
-            .filter_map(|((topic, partition), _)| self.context.partitions.index(topic, *partition))
-            .collect();
-        indexes.shuffle(&mut self.rng);
-        indexes.truncate(self.rng.random_range(1..=MAX_PARTITIONS));
         if add_new {
             for partition_index in &indexes {
                 self.add_batches(*partition_index);
@@ -258,5 +255,39 @@ impl PipelinedProducer {
             }
         }
         self.windows[partition_index].pending().next().is_none()
+    }
+}
+
+/// Chooses a leader and some of its partitions from `led`, which pairs each partition's index with its
+/// leader. A round without new batches takes only partitions with pending ones, because a choice among
+/// hundreds would rarely find them.
+fn choose_round<'a, R: Clone>(
+    led: impl Iterator<Item = (usize, &'a str)>,
+    windows: &[SendWindow<R>],
+    add_new: bool,
+    rng: &mut Stream,
+) -> Option<(String, Vec<usize>)> {
+    let has_batches = |index: usize| add_new || windows[index].pending().next().is_some();
+    let led: Vec<_> = led.filter(|(index, _)| has_batches(*index)).collect();
+    let &(_, address) = led.choose(rng)?;
+    let mut indexes: Vec<_> = led.iter().filter(|it| it.1 == address).map(|it| it.0).collect();
+    indexes.shuffle(rng);
+    indexes.truncate(rng.random_range(1..=MAX_PARTITIONS));
+    Some((address.to_owned(), indexes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn round_without_new_batches_finds_the_pending_one_among_many_partitions() {
+        let mut windows: Vec<SendWindow<i64>> = (0..500).map(|_| SendWindow::default()).collect();
+        let led = || (0..500).map(|index| (index, ["n1", "n2", "n3"][index % 3]));
+        let rng = &mut stream(1, "test");
+        assert_eq!(choose_round(led(), &windows, false, rng), None);
+        assert!(choose_round(led(), &windows, true, rng).is_some());
+        windows[16].add(vec![0]);
+        assert_eq!(choose_round(led(), &windows, false, rng), Some(("n2".to_owned(), vec![16])));
     }
 }
