@@ -228,6 +228,9 @@ impl<O: Owner> Turn<'_, O> {
         }
         if follow_up.test.is_some() || follow_up.is_finished() {
             remove(&shrinking.dir());
+        } else {
+            // The next turn resumes the search. Ignore the error, which only costs space.
+            let _ = compress(&shrinking.dir(), self.deadline);
         }
         Ok(true)
     }
