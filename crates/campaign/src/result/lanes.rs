@@ -5,13 +5,10 @@
 //!   explains it.
 
 use checkers::{Class, GapOrigin, Validity};
-use checkers::{FailedLaneCheck, LaneReport, Verdict, first_of};
+use checkers::{FailedLaneCheck, LaneReport, Verdict};
 
 use super::evidence::is_open;
 use super::finding::LANES;
-
-/// The number of lanes that the reason for a gap names.
-const MAX_NAMED: usize = 3;
 
 /// The lanes of one run, without the failures that do not fail its verdict.
 #[derive(Debug)]
@@ -83,7 +80,7 @@ impl JudgedLanes {
             (!gap.is_explained && is_stated(gap.origin, verdict))
                 .then(|| format!("lane {}: {}", lane.name, gap.reason))
         };
-        let reasons = first_of(self.0.iter().filter_map(reason), MAX_NAMED);
+        let reasons = self.0.iter().filter_map(reason).collect::<Vec<_>>();
         if let Some(checker) = verdict.checkers.get_mut(LANES).filter(|_| !reasons.is_empty()) {
             checker.reasons = reasons.into_iter().map(Into::into).collect();
         }

@@ -77,8 +77,9 @@ async fn follow(history: &Path, is_black_box: bool) -> io::Result<()> {
 /// Acts as the checking process, until the rig closes its input.
 pub fn serve(history: &Path) -> io::Result<()> {
     io::stdin().lines().try_for_each(|_| {
-        // The final check reports a history that cannot be read.
-        let found = read_history(history).map_or_default(|history| violations(&history));
+        // The final check reports a history that cannot be read, and a checker that panics.
+        let check = || read_history(history).map_or_default(|history| violations(&history));
+        let found = std::panic::catch_unwind(check).unwrap_or_default();
         writeln!(io::stdout(), "{}", serde_json::json!(found))
     })
 }
