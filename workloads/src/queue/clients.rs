@@ -1,6 +1,6 @@
 //! The state of the `queue` topics, which all clients of a run share.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -68,6 +68,7 @@ impl QueueClients {
             partitions: Arc::new(PartitionTable::new(&keys)),
             closing: BackgroundClose::default(),
             writes_paused: Arc::default(),
+            is_starting: Arc::default(),
             transactions_paused: Arc::default(),
             expected_duration: Duration::MAX,
             suites: Arc::default(),
@@ -140,6 +141,11 @@ impl QueueClients {
     /// Lets the workloads that pace themselves finish within `duration`, instead of the time limit.
     pub fn set_expected_duration(&self, duration: Duration) {
         self.context.write().unwrap_or_else(PoisonError::into_inner).expected_duration = duration;
+    }
+
+    /// Lets the producers send only as fast as the cluster responds, while `is_starting` is set.
+    pub fn set_starting(&self, is_starting: Arc<AtomicBool>) {
+        self.context.write().unwrap_or_else(PoisonError::into_inner).is_starting = is_starting;
     }
 
     /// Returns the verifier of these clients' records.

@@ -193,17 +193,21 @@ impl Producer {
         self.completion.without_broker.load(Ordering::Relaxed)
     }
 
-    /// Returns true, and marks the producer as timed out, if its oldest in-flight send is older
-    /// than `limit`. Dropping it then records pending sends as `info`.
-    pub(crate) fn is_overdue(&self, limit: Duration) -> bool {
+    /// Returns true if the oldest in-flight send is older than `limit`.
+    pub(crate) fn has_waited(&self, limit: Duration) -> bool {
         let completion = &self.completion;
         let limit_ns = u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX);
         let oldest_ns = completion.open().keys().next().map(|(since_ns, _)| *since_ns);
-        let overdue = oldest_ns.is_some_and(|since_ns| {
-            completion.journal.now_ns().saturating_sub(since_ns) > limit_ns
-        });
+        oldest_ns
+            .is_some_and(|since_ns| completion.journal.now_ns().saturating_sub(since_ns) > limit_ns)
+    }
+
+    /// Returns true, and marks the producer as timed out, if it [has waited](Self::has_waited) for
+    /// `limit`. Dropping it then records pending sends as `info`.
+    pub(crate) fn is_overdue(&self, limit: Duration) -> bool {
+        let overdue = self.has_waited(limit);
         if overdue {
-            completion.timed_out.store(true, Ordering::Release);
+            self.completion.timed_out.store(true, Ordering::Release);
         }
         overdue
     }

@@ -1,4 +1,8 @@
 //! The thread that executes the open-loop send schedule.
+//!
+//! The loop is closed only while the run is starting. A cold cluster needs seconds for a request, so
+//! sends would pile up until one is overdue, and then fail together, again and again. A producer
+//! therefore skips its sends while one has waited for [`STARTING_LATENCY`].
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -20,6 +24,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// Minimum time between two replacements after fatal errors, whose cause, such as a denied Produce
 /// request, may persist. Meanwhile, the broken client fails sends without a request.
 const FATAL_BACKOFF_NS: u64 = 500_000_000;
+/// Far above the latency of a cluster that keeps up, and far below the default delivery timeout.
+const STARTING_LATENCY: Duration = Duration::from_millis(500);
 
 /// A logical producer, which outlives the clients that it uses.
 struct Slot {
@@ -89,7 +95,7 @@ impl Sender {
             if !self.wait(early, stop) || now_ns - start_ns >= time_limit_ns {
                 break;
             }
-            if self.context.writes_paused.load(Relaxed) {
+            if self.skips(send) {
                 continue;
             }
             if !self.enter(stop) {
@@ -106,6 +112,13 @@ impl Sender {
         }
         self.in_flight.wait_empty(Duration::from_secs(5));
         left
+    }
+
+    fn skips(&self, send: PlannedSend) -> bool {
+        let is_behind = |slot: &Slot| slot.producer.has_waited(STARTING_LATENCY);
+        self.context.writes_paused.load(Relaxed)
+            || (self.context.is_starting.load(Relaxed)
+                && self.slots.get(send.producer).is_some_and(is_behind))
     }
 
     /// Sleeps for `early` while checking for overdue clients. Returns false if `stop` was
@@ -193,5 +206,48 @@ impl Sender {
                 "cannot start a producer client to replace this one yet"
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, AtomicU64};
+
+    use history::{Draft, Record};
+
+    use super::*;
+    use crate::queue::clients::QueueClients;
+    use crate::shared::plan::QueuePlan;
+
+    #[derive(Default)]
+    struct Clock(AtomicU64);
+
+    impl Record for Clock {
+        fn record(&self, _: Draft) -> u64 {
+            0
+        }
+
+        fn now_ns(&self) -> u64 {
+            self.0.load(Relaxed)
+        }
+    }
+
+    #[test]
+    fn only_a_producer_that_is_behind_skips_sends_and_only_at_the_start() {
+        let (clock, is_starting) = (Arc::new(Clock::default()), Arc::new(AtomicBool::new(true)));
+        let clients = QueueClients::new(QueuePlan::default(), "", clock.clone()).unwrap();
+        clients.set_starting(Arc::clone(&is_starting));
+        let mut sender = Sender::start(&clients.context()).unwrap();
+        let sends = [0, 1].map(|producer| PlannedSend { time_ns: 0, producer, key: 0, value: 0 });
+        sender.in_flight.enter();
+        sender.send(sends[0], 0);
+        let skipped_at = |time_ms: u64| {
+            clock.0.store(time_ms * 1_000_000, Relaxed);
+            sends.map(|send| sender.skips(send))
+        };
+        assert_eq!(skipped_at(400), [false, false]);
+        assert_eq!(skipped_at(600), [true, false]);
+        is_starting.store(false, Relaxed);
+        assert_eq!(skipped_at(600), [false, false]);
     }
 }

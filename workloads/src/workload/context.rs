@@ -45,6 +45,8 @@ pub struct Context {
     pub(crate) closing: BackgroundClose,
     /// While set, producers skip their scheduled sends.
     pub(crate) writes_paused: Arc<AtomicBool>,
+    /// While set, a producer that is behind skips its scheduled sends.
+    pub(crate) is_starting: Arc<AtomicBool>,
     /// While set, producers end their transactions and begin no more.
     pub(crate) transactions_paused: Arc<AtomicBool>,
     /// The time over which lanes spread their phases, if that is less than the time limit.

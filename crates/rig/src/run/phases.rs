@@ -267,7 +267,7 @@ impl Run<'_> {
         let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
         let progress = Arc::new(Progress::new(self.plan, self.program, Arc::clone(&recorder)));
         let clients = QueueClients::new(self.queue_plan(), &cluster.bootstrap(), progress.clone())?;
-        self.pace(&clients);
+        self.pace(&clients, &progress);
         adapted.configure(&cluster, &clients);
         let verifier = start_verifying(self.plan, self.program, &clients);
         if let Some(driver) = &driver {
@@ -419,7 +419,8 @@ impl Run<'_> {
         queue
     }
 
-    fn pace(&self, clients: &QueueClients) {
+    fn pace(&self, clients: &QueueClients, progress: &Progress) {
+        clients.set_starting(progress.is_starting());
         clients.set_traffic(&self.plan.traffic());
         if self.plan.completes_cycle() {
             let expected_ms = self.plan.expected_ms().saturating_add(MAX_DELAY_MS);

@@ -74,6 +74,7 @@ impl Definition for InRepoBroker {
             all_episodes_ms: 60_000,
             cpu_percent: 40,
             tolerates_short_timeouts: true,
+            starts_slowly: false,
             resumes_pipelined_producers: true,
             tolerates_unsynced_power_off: true,
             fsync_config: ("log.durability", "fsync"),

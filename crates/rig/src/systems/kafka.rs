@@ -143,7 +143,7 @@ impl Definition for ApacheKafka {
             "metadata.log.max.record.bytes.between.snapshots",
             "producer.id.expiration.check.interval.ms",
         ];
-        Tuning { background_configs, ..Tuning::CONSERVATIVE }
+        Tuning { starts_slowly: true, background_configs, ..Tuning::CONSERVATIVE }
     }
 
     fn check_log_filter(&self, filter: &Targets) -> Result<(), String> {

@@ -13,6 +13,8 @@ pub struct Tuning {
     pub cpu_percent: usize,
     /// True if nodes never pause long enough to miss a session timeout of one second.
     pub(crate) tolerates_short_timeouts: bool,
+    /// True if nodes need their first minute to reach their speed, so that a short run needs a light load.
+    pub(crate) starts_slowly: bool,
     /// True if pipelined producers can continue after all nodes restart at once.
     pub(crate) resumes_pipelined_producers: bool,
     /// True if a run may power off a single node without enabling fsync.
@@ -33,6 +35,7 @@ impl Tuning {
         all_episodes_ms: 240_000,
         cpu_percent: 400,
         tolerates_short_timeouts: false,
+        starts_slowly: false,
         resumes_pipelined_producers: false,
         tolerates_unsynced_power_off: false,
         fsync_config: ("log.flush.interval.messages", "1"),

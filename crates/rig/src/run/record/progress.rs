@@ -156,13 +156,18 @@ pub(crate) struct Progress {
     recorder: Arc<dyn Record>,
     missing: watch::Sender<Vec<Milestone>>,
     /// Cleared once nothing waits for a milestone, so that later events take no lock.
-    is_tracking: AtomicBool,
+    is_tracking: Arc<AtomicBool>,
 }
 
 impl Progress {
     pub(crate) fn new(plan: &Plan, program: &Program, recorder: Arc<dyn Record>) -> Self {
-        let is_tracking = AtomicBool::new(first_step(program).is_some());
+        let is_tracking = Arc::new(AtomicBool::new(first_step(program).is_some()));
         Self { recorder, missing: watch::Sender::new(Milestone::all_of(plan)), is_tracking }
+    }
+
+    /// Returns a flag that is set until the faults have stopped waiting.
+    pub(crate) fn is_starting(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.is_tracking)
     }
 
     /// Waits for the milestones of a workload that starts now, and whose first fault is due after

@@ -12,7 +12,6 @@ use workloads::ConsumerMode;
 
 use super::choice::Choice;
 use super::draw::Draw;
-use crate::systems::SystemKind;
 
 /// Probability that one of the [`options`] does not keep its default.
 const OPTION_PROBABILITY: f64 = 0.4;
@@ -29,7 +28,7 @@ const MANY_PARTITIONS: u32 = 250;
 pub(super) const MAX_EPISODE_VALUE_BYTES: u32 = 1000;
 /// A cold JVM on a small host needs seconds for a write. An overdue send replaces its producer, whose
 /// successor must connect before it sends, so with a shorter timeout the workload may never catch up.
-const JVM_DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
+const COLD_DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the target of the runs that confine their faults to one node.
 pub(super) fn single_node() -> NodeTarget {
@@ -107,15 +106,15 @@ impl Draw<'_> {
         }
     }
 
-    /// Lightens the load of Kafka, whose up to eight JVMs have just started.
-    pub(super) fn jvm_load(&mut self) {
-        if self.system == SystemKind::Kafka {
+    /// Lightens the load of nodes that are still slow, such as eight JVMs that have just started.
+    pub(super) fn cold_load(&mut self) {
+        if self.tuning.starts_slowly {
             self.remove(|choice| match choice {
                 Choice::Rate(rate) => *rate > EPISODE_RATE,
                 _ => matches!(choice, Choice::DeliveryTimeout(_)),
             });
             self.add_default(Choice::Rate(EPISODE_RATE));
-            self.add(Choice::DeliveryTimeout(JVM_DELIVERY_TIMEOUT));
+            self.add(Choice::DeliveryTimeout(COLD_DELIVERY_TIMEOUT));
         }
     }
 

@@ -89,7 +89,7 @@ fn draw(seed: u64, environment: &Environment, given: &PlanPatch) -> PlanPatch {
     }
     draw.client_library();
     draw.many_partitions();
-    draw.jvm_load();
+    draw.cold_load();
     let choices = draw.into_usable();
 
     let mut patch = choices.iter().fold(PlanPatch::default(), |all, it| all.then(&it.patch()));
