@@ -25,14 +25,14 @@ use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
+use super::builder::Builder;
 use crate::faults::FaultKind;
 use crate::nodes::selector::Selector;
 use crate::program::condition::Condition;
 use crate::program::constructors::{
     self, InterceptArgs, InterceptClientsArgs, NodeFault, PartitionArgs,
 };
-use crate::program::fault_step::FaultStep;
-use crate::program::step::{Action, ApplicationStep, Program, Step};
+use crate::program::step::{Action, ApplicationStep, Program};
 
 /// The faults that these episodes inject.
 pub const APPLICATION_FAULTS: [FaultKind; 6] = [
@@ -78,7 +78,7 @@ pub struct ApplicationConfig {
 }
 
 /// An episode's aim, whether the application can reach it, and its steps.
-type Recipe = (RiskyState, bool, fn(&mut Builder<'_>));
+type Recipe = (RiskyState, bool, fn(&mut Episode<'_>));
 
 /// Generates `cycles` cycles of episodes.
 pub fn application_episodes(
@@ -107,13 +107,12 @@ pub fn application_episodes(
         (S::ZombieInstance, consumes && config.instances > 1, pause_through_rebalance),
         (S::RollingDeploy, true, deploy),
     ];
-    let mut it =
-        Builder { config, rng, victim: NodeName::ALL_INSTANCES, steps: Vec::new(), last_id: 0 };
+    let mut it = Episode::new(config, rng, Roles { victim: NodeName::ALL_INSTANCES });
     for cycle in 0..cycles {
         for (aim, _, build) in recipes.iter().filter(|(_, applies, _)| *applies) {
             let hits_all = cycle == 0 || it.rng.random_bool(0.5);
-            it.victim = if hits_all { NodeName::ALL_INSTANCES } else { it.any_instance() };
-            it.steps.push(Action::Aim(vec![*aim], None).into());
+            it.state.victim = if hits_all { NodeName::ALL_INSTANCES } else { it.any_instance() };
+            it.push(Action::Aim(vec![*aim], None));
             it.await_outputs(config.time_limit);
             build(&mut it);
         }
@@ -121,13 +120,13 @@ pub fn application_episodes(
     Program { steps: it.steps }
 }
 
-fn abort_inputs(it: &mut Builder<'_>) {
+fn abort_inputs(it: &mut Episode<'_>) {
     it.attempt(Action::Application(ApplicationStep::AbortInputs));
 }
 
 /// Loses the records whose offsets are committed, or whose ids are reported, before the
 /// acknowledgement of their output.
-fn crash_with_writes_in_flight(it: &mut Builder<'_>) {
+fn crash_with_writes_in_flight(it: &mut Episode<'_>) {
     let (config, mut faults) = (it.config, Vec::new());
     if !config.outputs.is_empty() {
         faults.push(it.intercept(ClientAction::Hold, Side::Requests, ClientApi::PRODUCE));
@@ -136,7 +135,7 @@ fn crash_with_writes_in_flight(it: &mut Builder<'_>) {
     if !config.stores.is_empty() {
         let stores = config.stores.iter().copied().map(Selector::Node).collect();
         let args = PartitionArgs { is_one_way: false, listener: None };
-        faults.push(it.inject(constructors::partition(it.victims(), stores, args)));
+        faults.push(it.add_fault(constructors::partition(it.victims(), stores, args)));
     }
     it.sleep(COMMIT_INTERVAL);
     it.crash(&faults);
@@ -144,31 +143,33 @@ fn crash_with_writes_in_flight(it: &mut Builder<'_>) {
 
 /// Loses the outputs that are written without acks=all. A write is delayed until replication stops,
 /// because that may also stop the inputs and the commits.
-fn fail_output_leader(it: &mut Builder<'_>) {
+fn fail_output_leader(it: &mut Episode<'_>) {
     let config = it.config;
     let Some(partition) = config.outputs.choose(it.rng).cloned() else { return };
     let leader = || vec![Selector::Named("L".to_owned())];
-    it.attempt(Action::Let(vec!["L".to_owned()], vec![Selector::Leader(partition)]));
+    it.bind(&["L"], Selector::Leader(partition));
     let delay = rule(ClientAction::Delay(REACTION), Side::Requests, ClientApi::PRODUCE);
     let instances = vec![Selector::Node(NodeName::ALL_INSTANCES)];
-    it.inject(constructors::intercept_some_clients(instances, leader(), delay));
+    it.add_fault(constructors::intercept_some_clients(instances, leader(), delay));
     it.await_interception(WRITE_TIMEOUT);
     let (action, side, message) = (ClientAction::Drop, Side::Answers, Message::FETCH);
     let replication = InterceptArgs { action, side, message, skip: 0, limit: None };
-    it.inject(constructors::intercept(leader(), vec![Selector::All], replication));
+    it.add_fault(constructors::intercept(leader(), vec![Selector::All], replication));
     it.sleep(REACTION * 3 / 2);
     it.attempt(Action::Probe);
-    it.inject(if config.has_fast_nodes { NodeFault::Kill } else { NodeFault::Pause }.on(leader()));
+    it.add_fault(
+        if config.has_fast_nodes { NodeFault::Kill } else { NodeFault::Pause }.on(leader()),
+    );
     it.attempt(Action::Await(Condition::Fenced(leader()), BROKER_TIMEOUT));
     it.attempt(Action::Probe);
     it.heal_all();
     it.attempt(Action::Await(Condition::Alive(leader()), BROKER_TIMEOUT));
-    it.steps.push(Action::ExpectRecovery(config.recovery_limit).into());
+    it.push(Action::ExpectRecovery(config.recovery_limit));
 }
 
 /// Holding the request repeats the outputs that precede their commit. Holding the response loses
 /// those that follow it.
-fn crash_during_commit(it: &mut Builder<'_>, side: Side, timeout: Duration) {
+fn crash_during_commit(it: &mut Episode<'_>, side: Side, timeout: Duration) {
     let apis = [ClientApi::OFFSET_COMMIT, ClientApi::END_TXN];
     let faults = apis.map(|api| it.intercept(ClientAction::Hold, side, api));
     it.await_interception(timeout);
@@ -177,7 +178,7 @@ fn crash_during_commit(it: &mut Builder<'_>, side: Side, timeout: Duration) {
 
 /// Loses the records whose failed writes are ignored. Clients do not retry this error, so it stands
 /// in for a `delivery.timeout.ms` of minutes. A correct application may give up, and is restarted.
-fn reject_writes(it: &mut Builder<'_>) {
+fn reject_writes(it: &mut Episode<'_>) {
     let reject = ClientAction::Reject(ErrorCode::UNKNOWN_SERVER_ERROR);
     let fault = it.intercept(reject, Side::Requests, ClientApi::PRODUCE);
     it.await_interception(WRITE_TIMEOUT);
@@ -186,18 +187,18 @@ fn reject_writes(it: &mut Builder<'_>) {
 }
 
 /// Repeats the outputs of a producer that retries without idempotence.
-fn lose_responses(it: &mut Builder<'_>) {
+fn lose_responses(it: &mut Episode<'_>) {
     let mut args = rule(ClientAction::Drop, Side::Answers, ClientApi::PRODUCE);
     args.limit = NonZeroU64::new(LOST_RESPONSES);
-    it.inject(constructors::intercept_some_clients(it.victims(), vec![Selector::All], args));
+    it.add_fault(constructors::intercept_some_clients(it.victims(), vec![Selector::All], args));
     it.await_interception(WRITE_TIMEOUT);
     it.sleep(REACTION);
     it.heal_all();
 }
 
 /// Repeats the outputs of an instance that is not fenced. It is paused in the middle of a write.
-fn pause_through_rebalance(it: &mut Builder<'_>) {
-    it.victim = it.any_instance();
+fn pause_through_rebalance(it: &mut Episode<'_>) {
+    it.state.victim = it.any_instance();
     if !it.config.outputs.is_empty() {
         it.intercept(ClientAction::Hold, Side::Requests, ClientApi::PRODUCE);
         it.await_interception(WRITE_TIMEOUT);
@@ -208,9 +209,9 @@ fn pause_through_rebalance(it: &mut Builder<'_>) {
 }
 
 /// Loses the records that a shutdown commits but does not flush. Slow writes keep some in flight.
-fn deploy(it: &mut Builder<'_>) {
+fn deploy(it: &mut Episode<'_>) {
     for number in 1..=it.config.instances.min(MAX_DEPLOYED_INSTANCES) {
-        it.victim = NodeName::instance(number);
+        it.state.victim = NodeName::instance(number);
         if number > 1 {
             it.await_outputs(it.config.time_limit);
         }
@@ -225,34 +226,24 @@ const fn rule(action: ClientAction, side: Side, api: ClientApi) -> InterceptClie
     InterceptClientsArgs { action, side, api, skip: 0, limit: None }
 }
 
-struct Builder<'a> {
-    config: &'a ApplicationConfig,
-    rng: &'a mut ChaCha8Rng,
+struct Roles {
     /// The instance, or all instances, that the current episode targets.
     victim: NodeName,
-    steps: Vec<Step>,
-    last_id: u64,
 }
 
-impl Builder<'_> {
+type Episode<'a> = Builder<'a, ApplicationConfig, Roles>;
+
+impl Episode<'_> {
     fn any_instance(&mut self) -> NodeName {
         NodeName::instance(self.rng.random_range(1..=self.config.instances.max(1)))
     }
 
     fn victims(&self) -> Vec<Selector> {
-        vec![Selector::Node(self.victim)]
-    }
-
-    fn attempt(&mut self, action: Action) {
-        self.steps.push(action.may_fail());
-    }
-
-    fn sleep(&mut self, time: Duration) {
-        self.steps.push(Action::Wait(time).into());
+        vec![Selector::Node(self.state.victim)]
     }
 
     fn heal_all(&mut self) {
-        self.steps.push(Action::HealAll.into());
+        self.push(Action::HealAll);
     }
 
     fn await_outputs(&mut self, limit: Duration) {
@@ -263,20 +254,17 @@ impl Builder<'_> {
         self.attempt(Action::Application(ApplicationStep::AwaitInterception(limit)));
     }
 
-    /// Adds a fault, and returns its ID.
-    fn inject(&mut self, fault: FaultStep) -> u64 {
-        self.last_id += 1;
-        self.steps.push(Step { id: Some(self.last_id), ..Action::FaultStep(fault).may_fail() });
-        self.last_id
-    }
-
     fn intercept(&mut self, action: ClientAction, side: Side, api: ClientApi) -> u64 {
         let args = rule(action, side, api);
-        self.inject(constructors::intercept_some_clients(self.victims(), vec![Selector::All], args))
+        self.add_fault(constructors::intercept_some_clients(
+            self.victims(),
+            vec![Selector::All],
+            args,
+        ))
     }
 
     fn take_down(&mut self, fault: NodeFault) {
-        self.inject(fault.on(self.victims()));
+        self.add_fault(fault.on(self.victims()));
         self.attempt(Action::Application(ApplicationStep::Evict(self.victims())));
     }
 
@@ -299,6 +287,7 @@ mod tests {
     use rand::SeedableRng as _;
 
     use super::*;
+    use crate::program::step::Step;
 
     fn program(change: fn(&mut ApplicationConfig)) -> Program {
         let mut config = ApplicationConfig {

@@ -31,6 +31,7 @@ use history::risky_state::RiskyState;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 
+use super::builder::Builder;
 use super::services::cut_off;
 use crate::faults::FaultKind;
 use crate::nodes::selector::Selector;
@@ -44,7 +45,6 @@ const WRITES: Duration = Duration::from_millis(1_500);
 const REACTION: Duration = Duration::from_secs(10);
 /// Time in which a service's client gives up its retries, as those of AWS's SDKs do.
 const RETRIES: Duration = Duration::from_secs(4);
-const RESTART: Duration = Duration::from_secs(30);
 /// The number of lost responses in a row.
 const LOST_RESPONSES: u64 = 3;
 
@@ -76,7 +76,7 @@ pub struct BlackBoxConfig {
 }
 
 /// An episode's aim, whether the system can reach it, and its steps.
-type Recipe = (RiskyState, bool, fn(&mut Builder<'_>));
+type Recipe = (RiskyState, bool, fn(&mut BlackBox<'_>));
 
 /// Generates whole cycles until there are `count` episodes. Their faults have IDs above `last_id`.
 pub fn black_box_episodes(
@@ -118,36 +118,36 @@ pub fn black_box_episodes(
         let is_proxied = config.brokers.iter().any(|it| it.is_auxiliary());
         let broker = is_proxied.then(|| config.brokers.choose(rng).copied()).flatten();
         let target = broker.map_or_else(|| Selector::Named(LEADER.to_owned()), Selector::Node);
-        let first = steps.len();
-        let mut it = Builder { config, partition, service, target, steps, last_id };
-        it.steps.push(Action::Aim(vec![*aim], None).into());
+        let roles = Roles { partition, service, target };
+        let mut it = BlackBox { last_id, ..BlackBox::new(config, rng, roles) };
+        it.push(Action::Aim(vec![*aim], None));
         it.sleep(WRITES);
         it.bind_leader();
         build(&mut it);
         it.recover();
-        (steps, last_id) = (it.steps, it.last_id);
-        if steps[first..].iter().filter_map(Step::fault).any(|it| config.left_out.contains(&it)) {
-            steps.truncate(first);
+        last_id = it.last_id;
+        if !it.steps.iter().filter_map(Step::fault).any(|it| config.left_out.contains(&it)) {
+            steps.append(&mut it.steps);
         }
     }
     Program { steps }
 }
 
 /// Loses the writes that a broker acknowledges alone, if another one may succeed it without them.
-fn fail_while_cut_off(it: &mut Builder<'_>, fault: NodeFault) {
+fn fail_while_cut_off(it: &mut BlackBox<'_>, fault: NodeFault) {
     let listener = (it.config.has_broker_listener && !it.is_proxied()).then_some(Plane::Brokers);
     let args = PartitionArgs { is_one_way: false, listener };
     for target in it.each_target() {
         let cut = constructors::partition(target.clone(), it.brokers(), args);
-        let cut = it.inject(Action::FaultStep(cut));
+        let cut = it.add_fault(cut);
         if !it.is_proxied() {
             let limit = REACTION.max(it.config.failover_time.unwrap_or_default())
                 + it.config.shrink_time.unwrap_or_default();
-            let is_alone = Condition::IsrIs(it.partition.clone(), target.clone());
+            let is_alone = Condition::IsrIs(it.state.partition.clone(), target.clone());
             it.attempt(Action::Await(is_alone, limit));
         }
         it.sleep(WRITES);
-        let failure = it.inject(Action::FaultStep(fault.on(target)));
+        let failure = it.add_fault(fault.on(target));
         it.attempt(Action::Heal(cut));
         it.await_failover();
         if it.is_proxied() {
@@ -159,69 +159,69 @@ fn fail_while_cut_off(it: &mut Builder<'_>, fault: NodeFault) {
 
 /// Loses the same writes without a kill. With `ZooKeeper`, which a partition does not cut off, no
 /// other episode deposes a leader that has acknowledged writes alone.
-fn pause_while_cut_off(it: &mut Builder<'_>) {
+fn pause_while_cut_off(it: &mut BlackBox<'_>) {
     it.name("pause-while-cut-off");
     fail_while_cut_off(it, NodeFault::Pause);
 }
 
 /// Loses what the broker has acknowledged but not stored, and makes it rebuild its state.
-fn crash_alone(it: &mut Builder<'_>, fault: NodeFault) {
+fn crash_alone(it: &mut BlackBox<'_>, fault: NodeFault) {
     // Groups must have the time to form again, and to commit.
     it.sleep(RETRIES);
-    it.inject(Action::FaultStep(fault.on(it.brokers())));
+    it.add_fault(fault.on(it.brokers()));
 }
 
 /// Loses the writes that were only in memory, and makes consumers read through empty caches.
-fn kill_all(it: &mut Builder<'_>) {
-    it.inject(Action::FaultStep(NodeFault::Kill.on(it.brokers())));
+fn kill_all(it: &mut BlackBox<'_>) {
+    it.add_fault(NodeFault::Kill.on(it.brokers()));
 }
 
 /// Reuses offsets if a broker that returns trusts what it knew before its pause.
-fn pause_in_turn(it: &mut Builder<'_>) {
+fn pause_in_turn(it: &mut BlackBox<'_>) {
     if it.is_proxied() {
         return pause_each(it, &it.config.brokers);
     }
-    let first = it.inject(Action::FaultStep(NodeFault::Pause.on(leader())));
+    let first = it.add_fault(NodeFault::Pause.on(leader()));
     it.await_failover();
     it.bind_leader();
     it.attempt(Action::Heal(first));
-    it.inject(Action::FaultStep(NodeFault::Pause.on(leader())));
+    it.add_fault(NodeFault::Pause.on(leader()));
     it.await_failover();
 }
 
 /// Lets two brokers serve one partition, if the isolated one does not fence itself.
-fn isolate(it: &mut Builder<'_>) {
+fn isolate(it: &mut BlackBox<'_>) {
     let args = PartitionArgs { is_one_way: false, listener: None };
     let others = if it.is_proxied() { it.brokers() } else { vec![Selector::All] };
-    it.inject(Action::FaultStep(constructors::partition(it.target(), others, args)));
+    it.add_fault(constructors::partition(it.target(), others, args));
     for (service, _) in &it.config.services {
-        it.inject(cut_off(it.target.clone(), *service));
+        it.add_fault(cut_off(it.state.target.clone(), *service));
     }
     it.await_failover();
 }
 
-fn cut_off_from_service(it: &mut Builder<'_>) {
-    let Some(service) = it.service else { return };
-    it.inject(cut_off(it.target.clone(), service));
+fn cut_off_from_service(it: &mut BlackBox<'_>) {
+    let Some(service) = it.state.service else { return };
+    it.add_fault(cut_off(it.state.target.clone(), service));
     it.sleep(it.outage());
 }
 
-fn kill_service(it: &mut Builder<'_>) {
-    let Some(service) = it.service else { return };
-    it.inject(Action::FaultStep(NodeFault::Kill.on(vec![Selector::Node(service)])));
+fn kill_service(it: &mut BlackBox<'_>) {
+    let Some(service) = it.state.service else { return };
+    it.add_fault(NodeFault::Kill.on(vec![Selector::Node(service)]));
     // A service may hold the brokers' leases, which must have the time to expire.
     it.sleep(WRITES + it.config.failover_time.unwrap_or_default());
 }
 
-fn pause_services_in_turn(it: &mut Builder<'_>) {
+fn pause_services_in_turn(it: &mut BlackBox<'_>) {
     let services: Vec<_> = it.config.services.iter().map(|(name, _)| *name).collect();
     pause_each(it, &services);
 }
 
 /// Like [`pause_in_turn`], for nodes that Metadata does not show.
-fn pause_each(it: &mut Builder<'_>, nodes: &[NodeName]) {
+fn pause_each(it: &mut BlackBox<'_>, nodes: &[NodeName]) {
     for node in nodes {
-        let pause = it.inject(Action::FaultStep(NodeFault::Pause.on(vec![Selector::Node(*node)])));
+        let pause = it.add_fault(NodeFault::Pause.on(vec![Selector::Node(*node)]));
         it.sleep(it.outage());
         it.attempt(Action::Heal(pause));
         it.sleep(WRITES);
@@ -229,7 +229,7 @@ fn pause_each(it: &mut Builder<'_>, nodes: &[NodeName]) {
 }
 
 /// Loses the writes that are acknowledged although their upload failed.
-fn fail_requests(it: &mut Builder<'_>) {
+fn fail_requests(it: &mut BlackBox<'_>) {
     for (service, protocol) in it.proxies() {
         let action = match protocol {
             Protocol::Http => ClientAction::Reject(ErrorCode::SERVICE_UNAVAILABLE),
@@ -243,7 +243,7 @@ fn fail_requests(it: &mut Builder<'_>) {
 }
 
 /// Repeats or loses writes, if a broker takes a request without a response for one without effect.
-fn lose_responses(it: &mut Builder<'_>) {
+fn lose_responses(it: &mut BlackBox<'_>) {
     for (service, _) in it.proxies() {
         let args = InterceptArgs {
             limit: Some(LOST_RESPONSES),
@@ -256,13 +256,13 @@ fn lose_responses(it: &mut Builder<'_>) {
 }
 
 /// Overwrites a successor's records, if a service accepts the request of a deposed broker.
-fn deliver_after_failover(it: &mut Builder<'_>) {
+fn deliver_after_failover(it: &mut BlackBox<'_>) {
     let mut rules = Vec::new();
     for (service, _) in it.proxies() {
         rules.push(it.intercept(it.target(), service, rule(ClientAction::Hold, Side::Requests)));
     }
     it.sleep(WRITES);
-    it.inject(Action::FaultStep(NodeFault::Pause.on(it.target())));
+    it.add_fault(NodeFault::Pause.on(it.target()));
     it.await_failover();
     for rule in rules {
         it.attempt(Action::Heal(rule));
@@ -280,30 +280,28 @@ fn leader() -> Vec<Selector> {
     vec![Selector::Named(LEADER.to_owned())]
 }
 
-/// A builder for the steps of one episode.
-struct Builder<'a> {
-    config: &'a BlackBoxConfig,
+struct Roles<'a> {
     partition: &'a Key,
     /// The service of an episode that affects only one.
     service: Option<NodeName>,
     /// The broker of an episode that affects only one: `L`, or a service.
     target: Selector,
-    steps: Vec<Step>,
-    last_id: u64,
 }
 
-impl Builder<'_> {
+type BlackBox<'a> = Builder<'a, BlackBoxConfig, Roles<'a>>;
+
+impl BlackBox<'_> {
     fn brokers(&self) -> Vec<Selector> {
         self.config.brokers.iter().copied().map(Selector::Node).collect()
     }
 
     /// Returns true if the brokers are services, which Metadata does not show.
     fn is_proxied(&self) -> bool {
-        self.target.auxiliary().is_some()
+        self.state.target.auxiliary().is_some()
     }
 
     fn target(&self) -> Vec<Selector> {
-        vec![self.target.clone()]
+        vec![self.state.target.clone()]
     }
 
     /// Returns the brokers that an episode must affect in turn to be sure to hit a leader.
@@ -330,31 +328,15 @@ impl Builder<'_> {
         }
     }
 
-    fn attempt(&mut self, action: Action) {
-        self.steps.push(action.may_fail());
-    }
-
-    fn sleep(&mut self, time: Duration) {
-        self.steps.push(Action::Wait(time).into());
-    }
-
-    /// Adds a fault, and returns its ID.
-    fn inject(&mut self, fault: Action) -> u64 {
-        self.last_id += 1;
-        self.steps.push(Step { id: Some(self.last_id), ..fault.may_fail() });
-        self.last_id
-    }
-
     fn intercept(&mut self, brokers: Vec<Selector>, service: NodeName, args: InterceptArgs) -> u64 {
         let service = vec![Selector::Node(service)];
         let (from, to) =
             if args.side == Side::Requests { (brokers, service) } else { (service, brokers) };
-        self.inject(Action::FaultStep(constructors::intercept(from, to, args)))
+        self.add_fault(constructors::intercept(from, to, args))
     }
 
     fn bind_leader(&mut self) {
-        let leader = vec![Selector::Leader(self.partition.clone())];
-        self.attempt(Action::Let(vec![LEADER.to_owned()], leader));
+        self.bind(&[LEADER], Selector::Leader(self.state.partition.clone()));
     }
 
     /// Waits until another broker may have acknowledged writes in place of `L`.
@@ -368,26 +350,21 @@ impl Builder<'_> {
         let reaction = REACTION + self.config.session_timeout.unwrap_or_default().saturating_mul(2);
         let limit = if failover_time.is_some() { WRITES } else { reaction };
         self.attempt(Action::Await(
-            Condition::LeaderIsNot(self.partition.clone(), leader()),
+            Condition::LeaderIsNot(self.state.partition.clone(), leader()),
             limit,
         ));
         // A producer first has to give up its request to `L`.
         self.sleep(RETRIES);
     }
 
-    /// Heals all faults and expects recovery. Writes pause for that, since they could mask a stuck
-    /// state, but not while a broker is still starting.
     fn recover(&mut self) {
-        self.steps.push(Action::HealAll.into());
         let is_ready = if self.is_proxied() || self.config.has_standbys {
             // Any leader shows that a broker serves again.
-            Condition::LeaderIs(self.partition.clone(), vec![Selector::All])
+            Condition::LeaderIs(self.state.partition.clone(), vec![Selector::All])
         } else {
             Condition::Respond(self.brokers())
         };
-        self.attempt(Action::Await(is_ready, RESTART));
-        let recovery = Action::ExpectRecovery(self.config.recovery_limit);
-        self.steps.extend([Action::Writes(false), recovery, Action::Writes(true)].map(Step::from));
+        self.heal_and_recover(is_ready, self.config.recovery_limit);
     }
 }
 

@@ -28,6 +28,7 @@ use self::faults::{
     Candidate, Heal, Messages, Nodes, block, down, final_faults, isr_requests, isr_responses,
     requests, responses, throttle,
 };
+use super::builder::Builder;
 use super::timed::PAUSE_AFTER_HEAL;
 use crate::faults::FaultKind;
 use crate::nodes::partition::PartitionKind::{
@@ -156,9 +157,8 @@ pub fn episodes(config: &EpisodeConfig, count: u64, rng: &mut ChaCha8Rng) -> Pro
         let followers = usize::try_from(config.replicas.saturating_sub(1)).unwrap_or(0);
         let mut followers: Vec<_> = FOLLOWERS.into_iter().take(followers).collect();
         followers.shuffle(rng);
-        let episode =
-            Episode { config, partition, followers, rng, steps: Vec::new(), undo: Vec::new() };
-        let mut episode = episode.generate();
+        let state = Random { partition, followers, undo: Vec::new() };
+        let mut episode = Episode::new(config, rng, state).generate();
         if config.pauses_writes && number % 2 == 0 {
             pause_writes(&mut episode);
         }
@@ -187,29 +187,27 @@ fn set_min_isr(topic: &str, min_isr: u32) -> Action {
     Action::Configure(Key::new(topic, 0), "min.insync.replicas".to_owned(), min_isr.to_string())
 }
 
-const fn sleep(ms: u64) -> Action {
-    Action::Wait(Duration::from_millis(ms))
-}
-
-/// A builder for the steps of one episode.
-struct Episode<'a> {
-    config: &'a EpisodeConfig,
+/// What a random episode remembers.
+struct Random<'a> {
     partition: &'a Key,
     /// Follower names, shuffled.
     followers: Vec<&'static str>,
-    rng: &'a mut ChaCha8Rng,
-    steps: Vec<Step>,
     /// Heals for the active faults, oldest first.
     undo: Vec<Heal>,
 }
 
+type Episode<'a> = Builder<'a, EpisodeConfig, Random<'a>>;
+
 impl Episode<'_> {
     fn generate(mut self) -> Vec<Step> {
         self.bind_leader("L");
-        if !self.followers.is_empty() {
-            self.bind(&self.followers.clone(), Selector::Followers(self.partition.clone()));
+        if !self.state.followers.is_empty() {
+            self.bind(
+                &self.state.followers.clone(),
+                Selector::Followers(self.state.partition.clone()),
+            );
         }
-        if let Some(follower) = self.followers.first().copied() {
+        if let Some(follower) = self.state.followers.first().copied() {
             // With fewer than three nodes, losing one may break the controller quorum.
             let has_quorum = self.config.replicas >= 3;
             let can_intercept = self.config.has(FaultKind::INTERCEPT);
@@ -258,57 +256,25 @@ impl Episode<'_> {
         self.steps
     }
 
-    fn push(&mut self, action: Action) {
-        self.steps.push(action.into());
-    }
-
-    fn attempt(&mut self, action: Action) {
-        self.steps.push(action.may_fail());
-    }
-
-    fn then(&mut self, action: Action) {
-        self.steps.push(Step { follows: true, ..action.into() });
-    }
-
-    fn then_attempt(&mut self, action: Action) {
-        self.steps.push(Step { follows: true, may_fail: true, ..action.into() });
-    }
-
-    fn try_await(&mut self, condition: Condition, limit_ms: u64) {
-        self.attempt(Action::Await(condition, Duration::from_millis(limit_ms)));
-    }
-
-    fn then_await(&mut self, condition: Condition, limit_ms: u64) {
-        self.then_attempt(Action::Await(condition, Duration::from_millis(limit_ms)));
-    }
-
-    fn then_expect(&mut self, condition: Condition, limit_ms: u64) {
-        self.then(Action::Expect(condition, Duration::from_millis(limit_ms)));
-    }
-
     /// Builds a condition on the episode's partition and `nodes`.
     fn of(&self, condition: fn(Key, Vec<Selector>) -> Condition, nodes: impl Nodes) -> Condition {
-        condition(self.partition.clone(), nodes.selectors())
-    }
-
-    fn bind(&mut self, names: &[&str], nodes: Selector) {
-        self.attempt(Action::Let(names.iter().map(|&name| name.to_owned()).collect(), vec![nodes]));
+        condition(self.state.partition.clone(), nodes.selectors())
     }
 
     fn bind_leader(&mut self, name: &str) {
-        self.bind(&[name], Selector::Leader(self.partition.clone()));
+        self.bind(&[name], Selector::Leader(self.state.partition.clone()));
     }
 
     fn wait(&mut self, max_ms: u64) {
         let time_ms = self.rng.random_range(0..=max_ms);
-        self.push(sleep(time_ms));
+        self.sleep_ms(time_ms);
     }
 
     /// Fails successive leaders, each with a log tail that few or no followers have.
     fn successive_leaders_fail(&mut self) {
         // Sometimes start with a lagging follower.
         if let (0..=4, Some(follower)) =
-            (self.rng.random_range(0..10), self.followers.first().copied())
+            (self.rng.random_range(0..10), self.state.followers.first().copied())
         {
             let falls = self.falls_behind(&[follower]);
             if self.inject_one_of(falls) {
@@ -341,13 +307,13 @@ impl Episode<'_> {
     /// Heals a random fault, sometimes while holding the current leader's Fetch responses to one
     /// replica.
     fn one_returns(&mut self) {
-        if self.undo.is_empty() {
+        if self.state.undo.is_empty() {
             return;
         }
-        let undo = self.undo.remove(self.rng.random_range(0..self.undo.len()));
+        let undo = self.state.undo.remove(self.rng.random_range(0..self.state.undo.len()));
         if self.rng.random_bool(0.3) {
             self.bind_leader("N");
-            let one = self.followers.choose(self.rng).copied().unwrap_or("L");
+            let one = self.state.followers.choose(self.rng).copied().unwrap_or("L");
             self.inject_one_of([
                 responses(Message::FETCH, "N", one).hold(),
                 responses(Message::FETCH, "N", one).hold_after_one(),
@@ -358,8 +324,8 @@ impl Episode<'_> {
 
     /// Usually disrupts replication, so that the leader's new records reach few or no followers.
     fn grow_tail(&mut self, leader: &str) {
-        let followers = &Selector::Followers(self.partition.clone());
-        let one = self.followers.choose(self.rng).copied().unwrap_or("L");
+        let followers = &Selector::Followers(self.state.partition.clone());
+        let one = self.state.followers.choose(self.rng).copied().unwrap_or("L");
         let tail = [
             block(LeaderFromFollowers, leader, followers),
             block(LeaderFromFollowers, leader, one),
@@ -380,7 +346,7 @@ impl Episode<'_> {
     fn followers_fail(&mut self, follower: &'static str) {
         // With no followers and min.insync.replicas above 1, nothing may be committed (R19).
         let all = self.rng.random_bool(if self.config.min_isr == 1 { 0.5 } else { 0.3 });
-        let away = if all { self.followers.clone() } else { vec![follower] };
+        let away = if all { self.state.followers.clone() } else { vec![follower] };
         let falls = self.falls_behind(&away);
         self.inject_one_of(falls);
         self.wait(300);
@@ -423,7 +389,7 @@ impl Episode<'_> {
         }
         // A different follower may drop out while the first one's ISR expansion is pending.
         let goes_again = self.rng.random_bool(0.7);
-        let again = match self.followers.get(1) {
+        let again = match self.state.followers.get(1) {
             Some(other) if self.rng.random_bool(0.5) => other,
             _ => follower,
         };
@@ -455,22 +421,23 @@ impl Episode<'_> {
     /// and `min.insync.replicas` is still met. `more_ms` allows extra time for the ISR to shrink.
     fn expect_progress(&mut self, more_ms: u64) {
         let limit_ms = self.config.commit_limit_ms() + more_ms;
-        let away: BTreeSet<&str> = self.undo.iter().flat_map(|undo| undo.away.clone()).collect();
+        let away: BTreeSet<&str> =
+            self.state.undo.iter().flat_map(|undo| undo.away.clone()).collect();
         let others: Vec<&str> =
-            self.followers.iter().copied().filter(|other| !away.contains(other)).collect();
+            self.state.followers.iter().copied().filter(|other| !away.contains(other)).collect();
         let enough = others.len() + 1 >= self.config.min_isr as usize;
-        if !enough || self.undo.iter().any(|undo| undo.away.is_empty()) {
+        if !enough || self.state.undo.iter().any(|undo| undo.away.is_empty()) {
             return;
         }
         // First wait for the other replicas to be in the ISR, because one may still be catching up
         // after the previous episode.
         self.then_await(self.of(IsrHas, ("L", others)), 3_000);
-        self.then_expect(Commits(self.partition.clone()), limit_ms);
+        self.then_expect(Commits(self.state.partition.clone()), limit_ms);
     }
 
     /// Injects a final fault to expose records that were not safely replicated.
     fn inject_final_fault(&mut self) {
-        let followers = self.followers.clone();
+        let followers = self.state.followers.clone();
         let (final_faults, takes_leader) = final_faults(&followers, self.rng);
         if !self.inject_one_of(final_faults) {
             return;
@@ -492,9 +459,9 @@ impl Episode<'_> {
             self.push(Action::Writes(true));
         }
         if self.rng.random_bool(0.5) {
-            self.undo.shuffle(self.rng);
+            self.state.undo.shuffle(self.rng);
         }
-        while !self.undo.is_empty() {
+        while !self.state.undo.is_empty() {
             self.undo_one();
             if self.rng.random_bool(0.3) {
                 self.wait(800);
@@ -512,8 +479,8 @@ impl Episode<'_> {
     }
 
     fn undo_one(&mut self) {
-        if !self.undo.is_empty() {
-            let undo = self.undo.remove(0);
+        if !self.state.undo.is_empty() {
+            let undo = self.state.undo.remove(0);
             self.attempt(undo.action);
         }
     }
@@ -525,7 +492,7 @@ impl Episode<'_> {
             let heal = one.heal().action;
             self.config.faults.contains(&one.step.kind())
                 && one.shape.is_none_or(|shape| self.config.allows_shape(shape))
-                && self.undo.iter().all(|undo| undo.action != heal)
+                && self.state.undo.iter().all(|undo| undo.action != heal)
         };
         let possible: Vec<Candidate> = candidates.into_iter().filter(is_possible).collect();
         possible.choose(self.rng).map(|chosen| self.inject(chosen)).is_some()
@@ -533,7 +500,7 @@ impl Episode<'_> {
 
     fn inject(&mut self, fault: &Candidate) {
         self.attempt(fault.action());
-        self.undo.push(fault.heal());
+        self.state.undo.push(fault.heal());
     }
 
     /// Returns the faults that make the followers `away` drop out of the ISR.

@@ -2,6 +2,7 @@
 
 pub(crate) mod application;
 pub(crate) mod black_box;
+mod builder;
 pub(crate) mod episodes;
 pub(crate) mod instances;
 pub(crate) mod rhythm;

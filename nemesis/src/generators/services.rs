@@ -11,16 +11,17 @@ use crate::nodes::partition::PartitionKind;
 use crate::nodes::selector::Selector;
 use crate::nodes::target::NodeTarget;
 use crate::program::constructors::{self, PartitionArgs};
+use crate::program::fault_step::FaultStep;
 use crate::program::step::{Action, Program};
 
 /// The faults that generated programs inject into a service.
 pub const SERVICE_FAULTS: [FaultKind; 3] =
     [FaultKind::KILL, FaultKind::PAUSE, FaultKind::PARTITION];
 
-/// Returns the step that separates `broker` from `service`.
-pub(super) fn cut_off(broker: Selector, service: NodeName) -> Action {
+/// Returns the fault that separates `broker` from `service`.
+pub(super) fn cut_off(broker: Selector, service: NodeName) -> FaultStep {
     let args = PartitionArgs { is_one_way: false, listener: None };
-    Action::FaultStep(constructors::partition(vec![broker], vec![Selector::Node(service)], args))
+    constructors::partition(vec![broker], vec![Selector::Node(service)], args)
 }
 
 /// Adds a rotation of the plan's [`SERVICE_FAULTS`] on `services` to `track`. Each of its network
@@ -41,7 +42,7 @@ pub fn with_service_faults(
     let mut added = delayed_rotation(&own, time_limit_ms, rng);
     for step in added.steps.iter_mut().filter(|step| step.fault() == Some(FaultKind::PARTITION)) {
         if let Some((broker, service)) = brokers.choose(rng).zip(services.choose(rng)) {
-            step.action = cut_off(Selector::Node(*broker), *service);
+            step.action = Action::FaultStep(cut_off(Selector::Node(*broker), *service));
         }
     }
     merged(track, added)

@@ -8,7 +8,7 @@ use rand::seq::IndexedRandom as _;
 use super::faults::{
     Candidate, Heal, Nodes as _, block, delay, down, isr_requests, isr_responses, on, responses,
 };
-use super::{Episode, EpisodeConfig, MAX_LAG_MS, set_min_isr, sleep};
+use super::{Episode, EpisodeConfig, MAX_LAG_MS, set_min_isr};
 use crate::faults::FaultKind;
 use crate::nodes::partition::PartitionKind::{BrokerOnly, ControllerOnly, LeaderFromFollowers};
 use crate::nodes::selector::Selector::{self, Controllers};
@@ -65,7 +65,7 @@ impl Episode<'_> {
             self.undo_one();
         }
         if is_delayed {
-            self.push(sleep(self.config.lag_ms + 500));
+            self.sleep_ms(self.config.lag_ms + 500);
             self.try_await(Alive(follower.selectors()), 3_000);
             self.then_expect(self.of(IsrHas, follower), 5_000);
         }
@@ -81,7 +81,7 @@ impl Episode<'_> {
         self.try_await(self.of(IsrLacks, follower), limit_ms);
         // The leader must not wait for a replica that is ineligible for the ISR (R17).
         self.expect_progress(0);
-        Some(self.undo.remove(0))
+        Some(self.state.undo.remove(0))
     }
 
     /// Holds the `AlterPartition` request or response of an ISR expansion while the partition's
@@ -91,7 +91,7 @@ impl Episode<'_> {
         let holds_response = self.rng.random_bool(0.4);
         let hold = if holds_response { isr_responses() } else { isr_requests() }.hold();
         self.intercept_after(&hold, comes_back);
-        let other = self.followers.get(1).copied().filter(|_| self.rng.random_bool(0.5));
+        let other = self.state.followers.get(1).copied().filter(|_| self.rng.random_bool(0.5));
         if holds_response && self.rng.random_bool(0.5) {
             // The controller has added the follower, so the leader must already count it (R9).
             self.inject_one_of([block(LeaderFromFollowers, follower, "L")]);
@@ -135,7 +135,7 @@ impl Episode<'_> {
             self.try_await(Alive(follower.selectors()), 3_000);
         }
         self.undo_one();
-        self.push(sleep(SAMPLING_MS));
+        self.sleep_ms(SAMPLING_MS);
     }
 
     /// Holds Fetch responses to a lagging follower, which must not join the ISR merely by fetching
@@ -143,7 +143,7 @@ impl Episode<'_> {
     pub(super) fn lagging_follower_gets_no_responses(&mut self, follower: &'static str) {
         let Some(comes_back) = self.leaves(follower) else { return };
         let tail_ms = self.rng.random_range(TAIL_MS);
-        self.push(sleep(tail_ms));
+        self.sleep_ms(tail_ms);
         self.intercept_after(&responses(Message::FETCH, "L", follower).hold(), comes_back);
         self.kill_leader_if_follower_joins(follower, "L");
     }
@@ -162,12 +162,12 @@ impl Episode<'_> {
     /// Kills the leader if the follower joins the ISR although its Fetch responses are held.
     fn kill_leader_if_follower_joins(&mut self, follower: &str, leader: &str) {
         self.try_await(self.of(IsrHas, follower), 500);
-        self.then(sleep(SAMPLING_MS));
+        self.then_sleep_ms(SAMPLING_MS);
         if self.config.has(FaultKind::KILL) {
             let kill = on(Kill, leader);
             self.then_attempt(kill.action());
             self.then_await(self.of(LeaderIsNot, leader), 3_000);
-            self.undo.push(kill.heal());
+            self.state.undo.push(kill.heal());
         }
     }
 
@@ -178,7 +178,7 @@ impl Episode<'_> {
             .hold()
             .taking_out(&[follower])])
         {
-            self.push(sleep(SAMPLING_MS));
+            self.sleep_ms(SAMPLING_MS);
             self.expect_progress(2 * self.config.lag_ms);
         }
     }
@@ -187,7 +187,11 @@ impl Episode<'_> {
     /// reports the divergence. Its fetch offset must not count as replication progress (R7). Kills
     /// the new leader if it joins the ISR.
     pub(super) fn returns_with_tail(&mut self) {
-        self.inject_one_of([block(BrokerOnly, "L", Selector::Followers(self.partition.clone()))]);
+        self.inject_one_of([block(
+            BrokerOnly,
+            "L",
+            Selector::Followers(self.state.partition.clone()),
+        )]);
         self.wait(500);
         self.inject(&on(Kill, "L"));
         self.try_await(self.of(LeaderIsNot, "L"), 3_000);
@@ -198,7 +202,7 @@ impl Episode<'_> {
         self.push(Action::Writes(false));
         let hold = responses(Message::FETCH, "N", "L").hold();
         self.inject_one_of([hold.clone()]);
-        while self.undo.len() > 1 {
+        while self.state.undo.len() > 1 {
             self.undo_one();
         }
         self.await_interception(&hold);
@@ -229,7 +233,7 @@ impl Episode<'_> {
             self.inject(&on(Kill, "C"));
             self.wait(300);
         } else {
-            self.push(sleep(self.config.controller_timeout_ms + 300));
+            self.sleep_ms(self.config.controller_timeout_ms + 300);
         }
     }
 
@@ -245,16 +249,18 @@ impl Episode<'_> {
     /// Shrinks the ISR to the leader while writes are pending. The shrink alone must advance the
     /// high watermark, since no fetch or append follows (R13).
     pub(super) fn leader_is_alone(&mut self) {
-        let Some((topic, _)) = self.partition.split() else { return };
-        let alone = block(BrokerOnly, &self.followers, "L");
+        let Some((topic, _)) = self.state.partition.split() else { return };
+        let alone = block(BrokerOnly, &self.state.followers, "L");
         self.attempt(set_min_isr(topic, 1));
-        self.undo.push(Heal { action: set_min_isr(topic, self.config.min_isr), away: Vec::new() });
-        self.undo.push(alone.heal());
-        self.then_await(self.of(IsrHas, ("L", &self.followers)), 3_000);
+        self.state
+            .undo
+            .push(Heal { action: set_min_isr(topic, self.config.min_isr), away: Vec::new() });
+        self.state.undo.push(alone.heal());
+        self.then_await(self.of(IsrHas, ("L", &self.state.followers)), 3_000);
         self.then_attempt(alone.action());
-        self.then(sleep(100));
+        self.then_sleep_ms(100);
         self.then(Action::Writes(false));
         self.then_await(self.of(IsrIs, "L"), 3_000);
-        self.then_expect(Commits(self.partition.clone()), self.config.commit_limit_ms());
+        self.then_expect(Commits(self.state.partition.clone()), self.config.commit_limit_ms());
     }
 }

@@ -4,7 +4,7 @@ use cluster::relay::Message;
 use rand::RngExt as _;
 
 use super::faults::{Candidate, Nodes as _, block, down, down_at_once, on, responses};
-use super::{Episode, EpisodeConfig, sleep};
+use super::{Episode, EpisodeConfig};
 use crate::faults::FaultKind;
 use crate::nodes::partition::PartitionKind::BrokerOnly;
 use crate::nodes::selector::Selector::{self, Controllers, Followers, Leader};
@@ -37,8 +37,8 @@ impl Episode<'_> {
     /// Like `inject_one_of`, but the fault is injected only if the previous step succeeded.
     fn then_inject_one_of(&mut self, candidates: impl IntoIterator<Item = Candidate>) -> bool {
         let is_broken = self.inject_one_of(candidates);
-        if let Some(fault_step) = self.steps.last_mut().filter(|_| is_broken) {
-            fault_step.follows = true;
+        if is_broken {
+            self.chain();
         }
         is_broken
     }
@@ -49,10 +49,10 @@ impl Episode<'_> {
             return;
         }
         let away_ms = self.rng.random_range(LONG_MS);
-        self.push(sleep(away_ms));
+        self.sleep_ms(away_ms);
         self.undo_one();
         self.try_await(self.of(IsrHas, follower), 5_000);
-        let others = self.followers.iter().filter(|other| **other != follower);
+        let others = self.state.followers.iter().filter(|other| **other != follower);
         let others: Vec<&str> = others.copied().collect();
         if self.inject_one_of(down(("L", others), &[])) {
             self.try_await(self.of(LeaderIs, follower), 3_000);
@@ -73,7 +73,7 @@ impl Episode<'_> {
 
     /// Fails the leader of a fully replicated partition, and expects a new leader.
     pub(super) fn leader_fails(&mut self) {
-        self.try_await(self.of(IsrHas, ("L", &self.followers)), 5_000);
+        self.try_await(self.of(IsrHas, ("L", &self.state.followers)), 5_000);
         let limit_ms = self.config.session_ms + ELECTION_MS;
         if self.then_inject_one_of(down("L", &[])) {
             self.then_expect(self.of(LeaderIsNot, "L"), limit_ms);
@@ -105,7 +105,7 @@ impl Episode<'_> {
 
     /// Fails the leader and a follower together. A surviving replica must be elected (R27).
     pub(super) fn two_fail(&mut self, follower: &'static str) {
-        let others = self.followers.iter().copied().filter(|other| *other != follower);
+        let others = self.state.followers.iter().copied().filter(|other| *other != follower);
         let others = others.collect::<Vec<_>>();
         self.try_await(self.of(IsrHas, ("L", (follower, &others))), 5_000);
         let limit_ms = self.config.session_ms + ELECTION_MS;
@@ -120,13 +120,17 @@ impl Episode<'_> {
     pub(super) fn two_tails(&mut self, second: &'static str) {
         // Replica order decides the next leader. If it is not `second`, this is just another
         // election.
-        self.inject_one_of([block(BrokerOnly, second, ("L", Followers(self.partition.clone())))]);
+        self.inject_one_of([block(
+            BrokerOnly,
+            second,
+            ("L", Followers(self.state.partition.clone())),
+        )]);
         self.wait(300);
         if !self.inject_one_of(down("L", &[]).into_iter().take(1)) {
             return;
         }
         self.try_await(self.of(LeaderIs, second), 3_000);
-        self.then(sleep(250));
+        self.then_sleep_ms(250);
         self.attempt(on(Kill, "L").heal().action);
         self.try_await(Alive("L".selectors()), 3_000);
         self.push(Action::Writes(false));
@@ -144,7 +148,7 @@ impl Episode<'_> {
         self.attempt(on(BeginStop, follower).action());
         self.wait(if is_heard { 20 } else { 600 });
         self.inject(&on(Kill, follower).taking_out(&[follower]));
-        while !self.undo.is_empty() {
+        while !self.state.undo.is_empty() {
             self.undo_one();
         }
         self.try_await(self.of(IsrHas, follower), 5_000);
@@ -154,16 +158,16 @@ impl Episode<'_> {
     /// must complete the reassignment (KIP-455).
     pub(super) fn leader_fails_during_reassignment(&mut self) {
         // The new replica replaces the second follower.
-        let [first, _, others @ ..] = &self.followers[..] else { return };
+        let [first, _, others @ ..] = &self.state.followers[..] else { return };
         let names: Vec<&str> = OUTSIDERS.into_iter().take(self.config.outsiders as usize).collect();
         let Some(new) = names.first() else { return };
         let replicas = (("L", first), (others.to_vec(), new)).selectors();
-        let (blocked, kill) = (block(BrokerOnly, new, ("L", &self.followers)), on(Kill, "L"));
-        self.undo.extend([blocked.heal(), kill.heal()]);
-        self.bind(&names, Selector::Outsiders(self.partition.clone()));
+        let (blocked, kill) = (block(BrokerOnly, new, ("L", &self.state.followers)), on(Kill, "L"));
+        self.state.undo.extend([blocked.heal(), kill.heal()]);
+        self.bind(&names, Selector::Outsiders(self.state.partition.clone()));
         self.then_attempt(blocked.action());
-        self.then_attempt(Action::Reassign(self.partition.clone(), replicas.clone()));
-        self.then(sleep(200));
+        self.then_attempt(Action::Reassign(self.state.partition.clone(), replicas.clone()));
+        self.then_sleep_ms(200);
         self.then_attempt(kill.action());
         self.then_await(self.of(LeaderIsNot, "L"), 5_000);
         self.then_attempt(kill.heal().action);

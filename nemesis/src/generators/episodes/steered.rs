@@ -44,9 +44,10 @@ use history::risky_state::RiskyState;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 
+use super::EpisodeConfig;
 use super::faults::{Candidate, Messages, Nodes, on, requests, responses};
-use super::{Episode, EpisodeConfig, sleep};
 use crate::faults::FaultKind;
+use crate::generators::builder::{Builder, RESTART_MS};
 use crate::nodes::selector::Selector::{self, Controllers};
 use crate::program::condition::Condition::{self, Alive, Fenced, Intercepted, IsrHas, LeaderIs};
 use crate::program::constructors::NodeFault::{Kill, Pause};
@@ -66,8 +67,6 @@ const WRITES_MS: u64 = 250;
 const RETRY_MS: u64 = 450;
 /// Time allowed for a change that waits for no timeout.
 const REACTION_MS: u64 = 3_000;
-/// Time allowed for a node to start and catch up.
-const RESTART_MS: u64 = 30_000;
 /// Largest `replica.lag.time.max.ms` whose expiry is worth waiting for.
 const MAX_AWAITED_LAG_MS: u64 = 10_000;
 
@@ -175,10 +174,11 @@ pub fn steered_episodes(
             let Some(busy) = steered.focuses.choose(rng) else { continue };
             let idle = busy.of_idle().filter(|_| cycle > 0 && entry.copies_log());
             let focus = idle.as_ref().unwrap_or(busy);
-            let mut episode = Steered { last_id, ..Steered::new((config, steered), focus, rng) };
+            let mut episode =
+                Steered { last_id, ..Steered::of_focus((config, steered), focus, rng) };
             episode.build(&|it| entry.build(it));
             steps.push(entry.aim().into());
-            steps.append(&mut episode.base.steps);
+            steps.append(&mut episode.steps);
             last_id = episode.last_id;
         }
     }
@@ -242,11 +242,11 @@ pub(crate) fn announced_episode(
     let recipes = recipes((config, steered), elections::RECIPES_OF_ROUNDS);
     let recipe = recipes.iter().find(|it| it.name == aim.name)?;
     let focus = steered.focuses.choose(rng)?;
-    let mut episode =
-        Steered { moments: Some(Vec::new()), ..Steered::new((config, steered), focus, rng) };
+    let mut episode = Steered::of_focus((config, steered), focus, rng);
+    episode.state.moments = Some(Vec::new());
     episode.build(&recipe.build);
-    let (steps, roles) = (episode.base.steps, focus.replicas.clone());
-    Some(AnnouncedEpisode { steps, roles, moments: episode.moments? })
+    let (steps, roles) = (episode.steps, focus.replicas.clone());
+    Some(AnnouncedEpisode { steps, roles, moments: episode.state.moments? })
 }
 
 /// The positions of the roles in a focus.
@@ -268,34 +268,30 @@ struct Injected {
     label: String,
 }
 
-/// A builder for the steps of one steered episode.
-struct Steered<'a> {
-    base: Episode<'a>,
-    config: &'a SteeredConfig,
+/// What a steered episode remembers.
+struct Aimed<'a> {
+    steering: &'a SteeredConfig,
     focus: &'a Focus,
-    last_id: u64,
     /// The moments so far. `None` if no lanes wait for them.
     moments: Option<Vec<CriticalMoment>>,
     has_paused_transactions: bool,
 }
 
+type Steered<'a> = Builder<'a, EpisodeConfig, Aimed<'a>>;
+
 impl<'a> Steered<'a> {
-    fn new(
-        (config, steered): (&'a EpisodeConfig, &'a SteeredConfig),
+    const fn of_focus(
+        (config, steering): (&'a EpisodeConfig, &'a SteeredConfig),
         focus: &'a Focus,
         rng: &'a mut ChaCha8Rng,
     ) -> Self {
-        let (partition, followers) = (&focus.partition, vec!["F", "G"]);
-        let (steps, undo) = (Vec::new(), Vec::new());
-        let base = Episode { config, partition, followers, rng, steps, undo };
-        Self {
-            base,
-            config: steered,
-            focus,
-            last_id: 0,
-            moments: None,
-            has_paused_transactions: false,
-        }
+        let state = Aimed { steering, focus, moments: None, has_paused_transactions: false };
+        Self::new(config, rng, state)
+    }
+
+    /// Builds a condition on the episode's partition and `nodes`.
+    fn of(&self, condition: fn(Key, Vec<Selector>) -> Condition, nodes: impl Nodes) -> Condition {
+        condition(self.state.focus.partition.clone(), nodes.selectors())
     }
 
     fn build(&mut self, build: &dyn Fn(&mut Steered<'_>)) {
@@ -321,101 +317,88 @@ impl<'a> Steered<'a> {
     }
 
     fn run_lanes(&mut self, moment: CriticalMoment, [fast_ms, slow_ms]: [u64; 2]) {
-        let Some(moments) = &mut self.moments else { return };
+        let Some(moments) = &mut self.state.moments else { return };
         moments.push(moment);
-        let limit_ms = if self.config.has_fast_nodes { fast_ms } else { slow_ms };
-        self.base.push(Action::LanesWithin(moments.len(), Duration::from_millis(limit_ms)));
+        let phase = moments.len();
+        let limit_ms = if self.state.steering.has_fast_nodes { fast_ms } else { slow_ms };
+        self.push(Action::LanesWithin(phase, Duration::from_millis(limit_ms)));
     }
 
     /// Binds the roles, and gives every broker its partitions back.
     fn begin(&mut self) {
-        let mut replicas = self.focus.replicas.iter().copied().map(Selector::Node);
+        let mut replicas = self.state.focus.replicas.iter().copied().map(Selector::Node);
         for (name, count) in [("L", 1), ("F", 1), ("G", usize::MAX)] {
             let nodes = replicas.by_ref().take(count).collect();
-            self.base.push(Action::Let(vec![name.to_owned()], nodes));
+            self.push(Action::Let(vec![name.to_owned()], nodes));
         }
         self.elect_preferred();
     }
 
     fn elect_preferred(&mut self) {
-        self.base.attempt(Action::ElectAll);
+        self.attempt(Action::ElectAll);
         self.until(LeaderIs, "L");
     }
 
-    /// Heals all faults and expects recovery. Writes pause for that, since they could mask a stuck
-    /// state, but not while a node is still starting.
     fn recover(&mut self) {
-        let limit = Duration::from_millis(self.base.config.recovery_limit_ms);
-        self.base.push(Action::HealAll);
-        self.base.try_await(Alive(vec!["L", "F", "G"].selectors()), RESTART_MS);
-        self.base.push(Action::Writes(false));
-        self.base.push(Action::ExpectRecovery(limit));
-        self.base.push(Action::Writes(true));
-        if std::mem::take(&mut self.has_paused_transactions) {
-            self.base.push(Action::Transactions(true));
+        let limit = Duration::from_millis(self.config.recovery_limit_ms);
+        self.heal_and_recover(Alive(vec!["L", "F", "G"].selectors()), limit);
+        if std::mem::take(&mut self.state.has_paused_transactions) {
+            self.push(Action::Transactions(true));
         }
     }
 
     /// Ends the open transactions before faults that can leave a partition without a leader. Kafka
     /// would skip their markers (`docs/findings/skipped-marker.md`). A round is meant to reach that.
     fn pause_transactions(&mut self) {
-        if self.moments.is_none() {
-            self.has_paused_transactions = true;
-            self.base.push(Action::Transactions(false));
-            self.sleep(WRITES_MS);
+        if self.state.moments.is_none() {
+            self.state.has_paused_transactions = true;
+            self.push(Action::Transactions(false));
+            self.sleep_ms(WRITES_MS);
         }
     }
 
     fn reassign(&mut self, replicas: impl Nodes) {
-        self.base.attempt(Action::Reassign(self.focus.partition.clone(), replicas.selectors()));
+        self.attempt(Action::Reassign(self.state.focus.partition.clone(), replicas.selectors()));
     }
 
     fn inject(&mut self, fault: &Candidate) -> Injected {
-        self.add_fault(fault, false)
+        Injected { id: self.add_fault(fault.step.clone()), label: fault.step.label().to_owned() }
     }
 
     /// Injects `fault` only if the previous step succeeded.
     fn then_inject(&mut self, fault: &Candidate) -> Injected {
-        self.add_fault(fault, true)
-    }
-
-    fn add_fault(&mut self, fault: &Candidate, follows: bool) -> Injected {
-        self.last_id += 1;
-        self.base.steps.push(Step { id: Some(self.last_id), follows, ..fault.action().may_fail() });
-        Injected { id: self.last_id, label: fault.step.label().to_owned() }
+        let injected = self.inject(fault);
+        self.chain();
+        injected
     }
 
     fn heal(&mut self, fault: &Injected) {
-        self.base.attempt(Action::Heal(fault.id));
-    }
-
-    fn sleep(&mut self, ms: u64) {
-        self.base.push(sleep(ms));
+        self.attempt(Action::Heal(fault.id));
     }
 
     /// Probes twice, because a leader's ISR is known only for the time between two samples.
     fn probe(&mut self) {
-        self.base.push(Action::Probe);
-        self.base.push(Action::Probe);
+        self.push(Action::Probe);
+        self.push(Action::Probe);
     }
 
     /// Waits for a condition on the partition, for as long as fencing can take.
     fn until(&mut self, condition: fn(Key, Vec<Selector>) -> Condition, nodes: impl Nodes) {
-        self.base.try_await(self.base.of(condition, nodes), self.fencing_ms());
+        self.try_await(self.of(condition, nodes), self.fencing_ms());
     }
 
     fn until_intercepted(&mut self, rule: &Injected) {
-        self.base.try_await(Intercepted(rule.label.clone()), REACTION_MS);
+        self.try_await(Intercepted(rule.label.clone()), REACTION_MS);
     }
 
     const fn fencing_ms(&self) -> u64 {
-        self.base.config.session_ms.saturating_add(REACTION_MS)
+        self.config.session_ms.saturating_add(REACTION_MS)
     }
 
     /// Injects `fault`, and waits until it has got `brokers` fenced.
     fn fence_by(&mut self, fault: &Candidate, brokers: impl Nodes) -> Injected {
         let injected = self.inject(fault);
-        self.base.then_await(Fenced(brokers.selectors()), self.fencing_ms());
+        self.then_await(Fenced(brokers.selectors()), self.fencing_ms());
         injected
     }
 
@@ -426,14 +409,14 @@ impl<'a> Steered<'a> {
 
     /// Kills brokers, or pauses them if a restart would take longer than the episode.
     fn take_down(&mut self, brokers: impl Nodes) -> Injected {
-        let fault = if self.config.has_fast_nodes { Kill } else { Pause };
+        let fault = if self.state.steering.has_fast_nodes { Kill } else { Pause };
         self.fence_by(&on(fault, &brokers), &brokers)
     }
 
     /// Heals `fault`, and waits until `broker` is unfenced.
     fn bring_back(&mut self, fault: &Injected, broker: &str) {
         self.heal(fault);
-        self.base.try_await(Alive(broker.selectors()), RESTART_MS);
+        self.try_await(Alive(broker.selectors()), RESTART_MS);
     }
 
     /// Keeps metadata from a broker, whether the system pulls or pushes it.
@@ -446,40 +429,40 @@ impl<'a> Steered<'a> {
     /// Writes to the idle partition for up to `limit_ms`. Unlike the workload's producers, this one
     /// is not waiting for another partition, and it retries exactly this record on the next leader.
     fn write(&mut self, limit_ms: u64) {
-        self.write_to(self.focus.idle.clone(), limit_ms);
+        self.write_to(self.state.focus.idle.clone(), limit_ms);
     }
 
     /// Like [`Self::write`], for the busy partition. The workload's producers may all be waiting for
     /// other partitions of a stalled leader.
     fn write_busy(&mut self, limit_ms: u64) {
-        let key = self.focus.idle.is_some().then(|| self.focus.partition.clone());
+        let key = self.state.focus.idle.is_some().then(|| self.state.focus.partition.clone());
         self.write_to(key, limit_ms);
     }
 
     fn write_to(&mut self, key: Option<Key>, limit_ms: u64) {
-        let Some(key) = key else { return self.sleep(WRITES_MS) };
+        let Some(key) = key else { return self.sleep_ms(WRITES_MS) };
         let (acks, limit) = (Acks::All, Duration::from_millis(limit_ms));
         let send = Action::Send { count: 1, key, acks, limit, must: false, record_key: None };
-        self.base.attempt(send);
+        self.attempt(send);
     }
 
     /// Lets the lag of a stalled follower expire, and some writes follow. Until then, the leader would
     /// wait for it in any case (R17).
     fn outlast_lag(&mut self) {
-        let lag_ms = Some(self.base.config.lag_ms).filter(|ms| *ms <= MAX_AWAITED_LAG_MS);
-        self.sleep(lag_ms.unwrap_or(0) + RETRY_MS + WRITES_MS);
+        let lag_ms = Some(self.config.lag_ms).filter(|ms| *ms <= MAX_AWAITED_LAG_MS);
+        self.sleep_ms(lag_ms.unwrap_or(0) + RETRY_MS + WRITES_MS);
     }
 
     /// Gives the producers time to find the leaders.
     fn settle(&mut self) {
         self.write(REACTION_MS);
-        self.sleep(WRITES_MS);
+        self.sleep_ms(WRITES_MS);
     }
 
     /// Leaves `follower` with committed records above its high watermark. It receives the response
     /// that `stall` holds and one with the records since then, but not the one that commits them.
     fn commit_unnoticed(&mut self, stall: &Injected, follower: &str) {
-        self.sleep(WRITES_MS);
+        self.sleep_ms(WRITES_MS);
         let next = self.inject(&replication("L", follower).hold_after(2));
         self.heal(stall);
         self.until_intercepted(&next);
@@ -488,9 +471,9 @@ impl<'a> Steered<'a> {
 
     /// Expects `L` to commit its log without `F`, if the previous step succeeded.
     fn then_expect_commit_without_f(&mut self, limit_ms: u64) {
-        if self.base.config.min_isr < self.base.config.replicas {
-            self.base.then_await(self.base.of(IsrHas, ("L", "G")), REACTION_MS);
-            self.base.then_expect(Condition::Commits(self.focus.partition.clone()), limit_ms);
+        if self.config.min_isr < self.config.replicas {
+            self.then_await(self.of(IsrHas, ("L", "G")), REACTION_MS);
+            self.then_expect(Condition::Commits(self.state.focus.partition.clone()), limit_ms);
         }
     }
 }

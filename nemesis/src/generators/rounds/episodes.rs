@@ -363,7 +363,7 @@ impl<'a> Builder<'a> {
         else {
             return String::new();
         };
-        let on_service = |fault: NodeFault| Action::FaultStep(fault.on(selectors(&[service])));
+        let on_service = |fault: NodeFault| fault.on(selectors(&[service]));
         let (name, fault) = match self.rng.random_range(0..3) {
             0 => ("kill of", on_service(NodeFault::Kill)),
             1 => ("pause of", on_service(NodeFault::Pause)),
@@ -373,7 +373,7 @@ impl<'a> Builder<'a> {
         let delay = Action::Wait(Duration::from_millis(self.rng.random_range(0..OVERLAP_MS)));
         let outage = vec![
             delay.into(),
-            numbered(fault, id),
+            numbered(Action::FaultStep(fault), id),
             Action::Wait(overlap).into(),
             Action::Heal(id).may_fail(),
         ];

@@ -57,7 +57,7 @@ fn replicas_fail_in_turn(it: &mut Steered<'_>) {
     it.pause_transactions();
     let fenced = it.fence("F");
     it.dwell(Away(F));
-    it.sleep(WRITES_MS);
+    it.sleep_ms(WRITES_MS);
     let stall = it.inject(&replication("L", "G").hold());
     it.inject(&replication(("L", "G"), "F").drop());
     it.commit_unnoticed(&stall, "G");
@@ -68,10 +68,10 @@ fn replicas_fail_in_turn(it: &mut Steered<'_>) {
     it.announce(Elected);
     it.bring_back(&fenced, "F");
     it.announce(Returned(F));
-    it.sleep(RETRY_MS);
+    it.sleep_ms(RETRY_MS);
     it.probe();
     it.take_down("G");
-    it.sleep(WRITES_MS);
+    it.sleep_ms(WRITES_MS);
     it.probe();
 }
 
@@ -86,12 +86,12 @@ fn deposed_leader_returns(it: &mut Steered<'_>) {
     it.write(WRITES_MS);
     // Dropping heartbeats would close the connections on which retries are recognized.
     let fenced = it.fence_by(&heartbeats("L").hold(), "L");
-    let lag_ms = it.base.config.lag_ms;
+    let lag_ms = it.config.lag_ms;
     if lag_ms <= MAX_AWAITED_LAG_MS {
         // The controller would respond the same, but only retries of injected errors are counted.
         let reject = it.then_inject(&isr_requests().reject(ErrorCode::FENCED_LEADER_EPOCH));
-        it.base.then_await(Intercepted(reject.label.clone()), lag_ms + RETRY_MS);
-        it.sleep(RETRY_MS);
+        it.then_await(Intercepted(reject.label.clone()), lag_ms + RETRY_MS);
+        it.sleep_ms(RETRY_MS);
         it.heal(&reject);
     }
     it.probe();
@@ -111,7 +111,7 @@ fn deposed_leader_returns(it: &mut Steered<'_>) {
 /// that stays `unanswered` has them all.
 fn truncate_only(it: &mut Steered<'_>, unanswered: &Injected, leaders: &[&str]) {
     it.until_intercepted(unanswered);
-    it.sleep(RETRY_MS);
+    it.sleep_ms(RETRY_MS);
     it.probe();
     // A rule counts the messages of all its links together.
     let hold = |leader: &&str| it.inject(&replication(*leader, "L").hold_after(1));
@@ -148,7 +148,7 @@ fn crashed_leader_returns(it: &mut Steered<'_>) {
 /// and must fence it without having heard from it (R27). `F` writes other records at the same offsets
 /// and fails too, so it returns with an epoch that `G` never had (R21 to R23).
 fn two_leaders_fail(it: &mut Steered<'_>) {
-    it.base.bind(&["C"], Selector::Controller);
+    it.bind(&["C"], Selector::Controller);
     it.pause_transactions();
     it.settle();
     let stall = it.inject(&replication("L", "F").hold());
@@ -159,11 +159,11 @@ fn two_leaders_fail(it: &mut Steered<'_>) {
     let controller = it.inject(&on(Kill, "C"));
     it.inject(&on(Kill, "L"));
     it.heal(&controller);
-    it.base.then_await(it.base.of(IsrHas, ("F", "G")), RETRY_MS);
+    it.then_await(it.of(IsrHas, ("F", "G")), RETRY_MS);
     let limit_ms = it.fencing_ms().saturating_add(2 * RESTART_MS);
-    it.base.then_expect(it.base.of(LeaderIsNot, "L"), limit_ms);
+    it.then_expect(it.of(LeaderIsNot, "L"), limit_ms);
     it.signal(Tail(F));
-    it.sleep(2 * RETRY_MS);
+    it.sleep_ms(2 * RETRY_MS);
     it.probe();
     // A controller may end the session early if its connection closes.
     let lost = it.inject(&heartbeats("F").drop());

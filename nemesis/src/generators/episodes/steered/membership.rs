@@ -7,7 +7,6 @@ use history::lane::CriticalMoment::{Away, Elected, Returned, Tail};
 use history::risky_state::RiskyState as S;
 
 use super::super::faults::{Nodes as _, isr_requests, isr_responses, on, requests, responses};
-use super::super::sleep;
 use super::{
     ALWAYS, F, L, MAX_AWAITED_LAG_MS, REACTION_MS, RETRY_MS, Recipe, Steered, WRITES_MS,
     replication,
@@ -65,44 +64,44 @@ pub(super) const RECIPES_OF_CYCLES: &[Recipe] = &[Recipe {
 /// slow link, it must then catch up (R20) and join (R8, R17). All other replicas fail at once, and it
 /// must be elected even where it is last in the order (R27).
 fn lagging_follower_is_elected(it: &mut Steered<'_>) {
-    let shrink_ms = 2 * it.base.config.lag_ms;
+    let shrink_ms = 2 * it.config.lag_ms;
     let unanswered = it.inject(&replication("L", "F").drop());
     it.signal(Tail(L));
     it.write_busy(WRITES_MS);
-    it.base.try_await(it.base.of(IsrLacks, "F"), shrink_ms);
+    it.try_await(it.of(IsrLacks, "F"), shrink_ms);
     it.dwell(Away(F));
-    it.sleep(RETRY_MS);
+    it.sleep_ms(RETRY_MS);
     it.probe();
-    it.base.push(Action::Writes(false));
+    it.push(Action::Writes(false));
     it.then_expect_commit_without_f(shrink_ms + REACTION_MS);
-    it.base.push(Action::Writes(true));
-    let delay = it.config.tolerable_delay;
+    it.push(Action::Writes(true));
+    let delay = it.state.steering.tolerable_delay;
     let slow = delay.map(|delay| (it.inject(&replication("L", "F").delay(delay)), delay));
     it.heal(&unanswered);
     it.announce(Returned(F));
     for _ in 0..2 {
-        it.sleep(WRITES_MS);
+        it.sleep_ms(WRITES_MS);
         it.probe();
     }
     if let Some((slow, delay)) = slow {
         // The delay may leave it less bandwidth than the load needs. It has enough if it works off its
         // backlog, until the leader's newest records are only the response in flight and one more away.
-        let catches_up = it.base.of(CatchesUp, "F");
-        it.base.try_await(catches_up.clone(), REACTION_MS);
-        it.base.then_await(catches_up.clone(), REACTION_MS);
-        it.base.then_attempt(Action::Await(catches_up, 2 * delay));
-        it.base.then_await(Alive("F".selectors()), REACTION_MS);
-        it.base.then_expect(it.base.of(IsrHas, "F"), it.base.config.lag_ms + EXPECTATION_MS);
+        let catches_up = it.of(CatchesUp, "F");
+        it.try_await(catches_up.clone(), REACTION_MS);
+        it.then_await(catches_up.clone(), REACTION_MS);
+        it.then_attempt(Action::Await(catches_up, 2 * delay));
+        it.then_await(Alive("F".selectors()), REACTION_MS);
+        it.then_expect(it.of(IsrHas, "F"), it.config.lag_ms + EXPECTATION_MS);
         it.heal(&slow);
     }
     it.pause_transactions();
-    let last = it.focus.mirror.as_ref().unwrap_or(&it.focus.partition).clone();
+    let last = it.state.focus.mirror.as_ref().unwrap_or(&it.state.focus.partition).clone();
     let is_in_sync = IsrHas(last.clone(), "F".selectors());
-    it.base.try_await(is_in_sync.clone(), REACTION_MS);
-    it.base.push(Action::Writes(false));
+    it.try_await(is_in_sync.clone(), REACTION_MS);
+    it.push(Action::Writes(false));
     it.take_down(("L", "G"));
-    it.base.then_await(is_in_sync, RETRY_MS);
-    it.base.then_expect(LeaderIs(last, "F".selectors()), EXPECTATION_MS);
+    it.then_await(is_in_sync, RETRY_MS);
+    it.then_expect(LeaderIs(last, "F".selectors()), EXPECTATION_MS);
     it.announce(Elected);
 }
 
@@ -111,10 +110,10 @@ fn lagging_follower_is_elected(it: &mut Steered<'_>) {
 /// and must still succeed (R15, R16). `L` then hands over to `F` in a controlled shutdown (R28).
 fn fenced_follower_returns(it: &mut Steered<'_>) {
     let fenced = it.fence("F");
-    it.base.then_await(it.base.of(IsrLacks, "F"), REACTION_MS);
+    it.then_await(it.of(IsrLacks, "F"), REACTION_MS);
     let stall = it.then_inject(&replication("L", "F").hold());
-    it.base.then(sleep(WRITES_MS));
-    let is_fast = it.config.has_fast_nodes && it.config.tolerable_delay.is_some();
+    it.then_sleep_ms(WRITES_MS);
+    let is_fast = it.state.steering.has_fast_nodes && it.state.steering.tolerable_delay.is_some();
     it.then_expect_commit_without_f(if is_fast { FAST_COMMIT_MS } else { EXPECTATION_MS });
     it.probe();
     it.dwell(Away(F));
@@ -124,7 +123,7 @@ fn fenced_follower_returns(it: &mut Steered<'_>) {
     it.heal(&stall);
     it.until_intercepted(&lost);
     it.announce(Returned(F));
-    it.sleep(WRITES_MS);
+    it.sleep_ms(WRITES_MS);
     let rejected = it.inject(&isr_requests().reject(ErrorCode::INELIGIBLE_REPLICA));
     it.heal(&lost);
     it.until_intercepted(&rejected);
@@ -161,10 +160,10 @@ fn follower_stalls_while_joining(it: &mut Steered<'_>) {
     it.bring_back(&deposed, "L");
     it.heal(&late);
     it.heal(&stall);
-    let Some(mirror) = it.focus.mirror.clone() else { return };
-    it.base.try_await(IsrHas(mirror.clone(), "L".selectors()), REACTION_MS);
-    it.base.then_attempt(Action::Elect(mirror));
-    it.base.then(sleep(RETRY_MS));
+    let Some(mirror) = it.state.focus.mirror.clone() else { return };
+    it.try_await(IsrHas(mirror.clone(), "L".selectors()), REACTION_MS);
+    it.then_attempt(Action::Elect(mirror));
+    it.then_sleep_ms(RETRY_MS);
 }
 
 /// `F` crashes during its ISR expansions. `L` gets its response after `F` has left again (R12). The
@@ -185,7 +184,7 @@ fn follower_restarts_while_joining(it: &mut Steered<'_>) {
     it.until(IsrLacks, "F");
     it.inject(&replication("L", "F").hold());
     it.announce(Tail(L));
-    it.sleep(WRITES_MS);
+    it.sleep_ms(WRITES_MS);
     it.heal(&response);
     it.probe();
     it.probe();
@@ -213,7 +212,7 @@ fn leader_misses_expansion(it: &mut Steered<'_>) {
     // Kafka retries the same request, which has one partition. The next one has the others.
     let next = it.inject(&isr_responses().drop_after(1));
     it.heal(&unanswered);
-    it.base.try_await(Intercepted(next.label.clone()), 3 * RETRY_MS);
+    it.try_await(Intercepted(next.label.clone()), 3 * RETRY_MS);
     it.heal(&next);
     it.outlast_lag();
     it.probe();

@@ -57,14 +57,14 @@ fn last_replica_crashes(it: &mut Steered<'_>) {
     it.inject(&heartbeats(("F", "G")).drop());
     it.write(WRITES_MS);
     it.until(IsrIs, "L");
-    it.sleep(WRITES_MS);
+    it.sleep_ms(WRITES_MS);
     it.probe();
-    let crash = it.inject(&on(if it.config.loses_unsynced { LoseTail } else { Kill }, "L"));
+    let crash = it.inject(&on(if it.state.steering.loses_unsynced { LoseTail } else { Kill }, "L"));
     it.heal(&crash);
     // The others list it as alive until its old session expires.
-    it.base.try_await(Respond("L".selectors()), RESTART_MS);
-    it.base.then_await(Alive("L".selectors()), RESTART_MS);
-    it.sleep(RETRY_MS);
+    it.try_await(Respond("L".selectors()), RESTART_MS);
+    it.then_await(Alive("L".selectors()), RESTART_MS);
+    it.sleep_ms(RETRY_MS);
     it.probe();
 }
 
@@ -92,22 +92,22 @@ fn truncated_leader_is_elected_again(it: &mut Steered<'_>) {
 /// `G` must complete the reassignment as its successor (R35).
 fn leader_fails_during_reassignment(it: &mut Steered<'_>) {
     it.reassign(("L", "G"));
-    it.base.then_await(it.base.of(IsrIs, ("L", "G")), REACTION_MS);
-    it.sleep(WRITES_MS);
+    it.then_await(it.of(IsrIs, ("L", "G")), REACTION_MS);
+    it.sleep_ms(WRITES_MS);
     let stall = it.inject(&replication(("L", "G"), "F").hold());
     it.reassign(("F", "G"));
     it.probe();
     let fenced = it.inject(&heartbeats("L").drop());
     // A refused election is retried for about as long as it takes to fence a slow node.
-    if !it.config.has_fast_nodes {
-        it.base.attempt(Action::ElectAll);
+    if !it.state.steering.has_fast_nodes {
+        it.attempt(Action::ElectAll);
     }
     it.until(LeaderIsNot, "L");
     it.probe();
     it.heal(&stall);
     it.heal(&fenced);
-    it.base.try_await(it.base.of(IsrIs, ("F", "G")), RESTART_MS);
+    it.try_await(it.of(IsrIs, ("F", "G")), RESTART_MS);
     it.probe();
     it.reassign(("L", ("F", "G")));
-    it.base.then_await(it.base.of(IsrHas, "L"), RESTART_MS);
+    it.then_await(it.of(IsrHas, "L"), RESTART_MS);
 }

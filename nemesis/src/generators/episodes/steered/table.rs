@@ -101,23 +101,23 @@ pub(super) fn build(it: &mut Steered<'_>, Combination { state, event }: Combinat
     // before it, only to the interval in which it was polled.
     for _ in 0..2 {
         it.probe();
-        it.sleep(SAMPLED_MS);
+        it.sleep_ms(SAMPLED_MS);
     }
     cause(it, state, event, &mut scene);
-    it.sleep(RETRY_MS);
+    it.sleep_ms(RETRY_MS);
     it.probe();
     let mut faults: Vec<_> = scene.faults.into_iter().chain(scene.fence).collect();
-    faults.shuffle(it.base.rng);
+    faults.shuffle(it.rng);
     for fault in &faults {
         it.heal(fault);
-        it.base.push(Action::Probe);
+        it.push(Action::Probe);
     }
     if matches!(event, PartitionEvent::Election | PartitionEvent::Reassignment) {
         // The next episode expects the original replicas.
         it.reassign(("L", ("F", "G")));
-        it.base.then_await(it.base.of(IsrHas, scene.follower), RESTART_MS);
+        it.then_await(it.of(IsrHas, scene.follower), RESTART_MS);
     }
-    it.sleep(WRITES_MS);
+    it.sleep_ms(WRITES_MS);
     it.probe();
 }
 
@@ -132,8 +132,8 @@ fn enter(it: &mut Steered<'_>, state: FollowerState) -> Scene {
             let request = it.inject(&isr_requests().hold());
             let stall = it.inject(&replication("L", "F").hold());
             it.write_busy(WRITES_MS);
-            it.base.try_await(Intercepted(request.label.clone()), 2 * it.base.config.lag_ms);
-            it.sleep(WRITES_MS);
+            it.try_await(Intercepted(request.label.clone()), 2 * it.config.lag_ms);
+            it.sleep_ms(WRITES_MS);
             Scene::of_f(None, vec![request, stall])
         }
         FollowerState::Fenced | FollowerState::FencedLoneLeader => fenced(it, state),
@@ -148,7 +148,7 @@ fn enter(it: &mut Steered<'_>, state: FollowerState) -> Scene {
             it.heal(&scene.faults.remove(0));
             scene.fence.take().inspect(|fence| it.bring_back(fence, "F"));
             it.until_intercepted(&request);
-            it.sleep(WRITES_MS);
+            it.sleep_ms(WRITES_MS);
             it.probe();
             scene.faults.extend([request, it.inject(&replication("L", "F").hold())]);
             grow_tail(it);
@@ -161,7 +161,7 @@ fn enter(it: &mut Steered<'_>, state: FollowerState) -> Scene {
 
 fn grow_tail(it: &mut Steered<'_>) {
     it.write_busy(WRITES_MS);
-    it.sleep(WRITES_MS);
+    it.sleep_ms(WRITES_MS);
 }
 
 /// Gets `F` fenced, and lets it miss records. The first fault is the one that stalls it.
@@ -171,12 +171,12 @@ fn fenced(it: &mut Steered<'_>, state: FollowerState) -> Scene {
     if state.has_lone_leader() {
         // The sessions overlap, and those of the others end last. They enter the ELR without the
         // leader's tail.
-        it.sleep(RETRY_MS + WRITES_MS);
+        it.sleep_ms(RETRY_MS + WRITES_MS);
         isolation.push(it.inject(&replication("L", "G").hold()));
         isolation.push(it.inject(&heartbeats("G").drop()));
     }
     let fenced = if state.has_lone_leader() { vec!["F", "G"] } else { vec!["F"] };
-    it.base.try_await(Fenced(fenced.selectors()), it.fencing_ms());
+    it.try_await(Fenced(fenced.selectors()), it.fencing_ms());
     let stall = it.inject(&replication(("L", "G"), "F").hold());
     grow_tail(it);
     Scene::of_f(Some(fence), [stall].into_iter().chain(isolation).collect())
@@ -233,11 +233,11 @@ fn cause(it: &mut Steered<'_>, state: FollowerState, event: PartitionEvent, scen
             if is_diverged(state) {
                 prefer_successor(it, state, scene);
             }
-            it.base.then_attempt(Action::Elect(it.focus.partition.clone()));
+            it.then_attempt(Action::Elect(it.state.focus.partition.clone()));
         }
         PartitionEvent::Reassignment => {
             it.reassign((leader, others));
-            it.sleep(WRITES_MS);
+            it.sleep_ms(WRITES_MS);
             it.reassign(("L", ("F", "G")));
         }
         PartitionEvent::FollowerCrash => {
