@@ -51,7 +51,7 @@ impl Verdict {
             && self.ledger.as_ref().is_some_and(|all| all.lost > ledger.lost_inputs);
         Some(match self.valid {
             Validity::True if !report.anomalies.is_empty() => {
-                format!("{} in the application, accepted by --allow", report.anomalies.join(", "))
+                format!("{} in the application, allowed by --allow", report.anomalies.join(", "))
             }
             Validity::True if self.anomalies.keys().any(|it| self.allowed.contains(it)) => {
                 format!("{guarantee}{order} held for {records}; the cluster had {}", self.summary())
@@ -150,14 +150,14 @@ impl Verdict {
             }
             (Validity::False, _) => self.violations(),
             (Validity::True, Some(ledger)) if ledger.lost > 0 => {
-                format!("{}, accepted by --allow", losses(ledger))
+                format!("{}, allowed by --allow", losses(ledger))
             }
             (Validity::True, Some(ledger)) => format!(
                 "{} accounted for{}, no violations{}",
                 counted(ledger.acknowledged.saturating_sub(ledger.excused), "acknowledged write"),
                 match ledger.excused {
                     0 => String::new(),
-                    count => format!(" and {count} excused"),
+                    count => format!(" and {count} permitted to be lost"),
                 },
                 if self.allowed.is_empty() { " found" } else { " outside --allow" }
             ),

@@ -62,8 +62,8 @@ pub fn config_citation(cause: Option<&str>, plan: &Plan) -> Option<String> {
         .filter(|(_, config)| weakness_of(config).is_some_and(|it| weaknesses.contains(&it)))
         .map(|(file, config)| file.cite(config))
         .collect();
-    let verb = if cause.is_some() { "Permitted" } else { "Possibly permitted" };
-    (!configs.is_empty()).then(|| format!(" {verb} by {}.", configs.join(" and ")))
+    let verb = if cause.is_some() { "Expected" } else { "Possibly expected" };
+    (!configs.is_empty()).then(|| format!(" {verb} with {}.", configs.join(" and ")))
 }
 
 #[cfg(test)]
@@ -89,7 +89,7 @@ mod tests {
         plan.cluster.system_config.insert(name.into(), "true".into());
         assert_eq!(
             cited("unclean-election", Basis::Observed, &plan),
-            format!(" Permitted by {name}=true (server.properties:7).")
+            format!(" Expected with {name}=true (server.properties:7).")
         );
         assert!(cited("lost-write.unexplained", Basis::Unknown, &plan).starts_with(" Possibly"));
         assert_eq!(cited("isr.member-lost-records", Basis::Observed, &plan), "");

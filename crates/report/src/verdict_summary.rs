@@ -11,6 +11,9 @@ use history::OMITTED_PREFIX;
 use crate::permissions::permission_rows;
 use crate::plain_text::sanitized;
 
+/// The state of a record that is neither verified nor a violation.
+const PERMITTED_LOSS: &str = "permitted to be lost";
+
 /// Returns a label and a text for each guarantee, the ledger, each anomaly class, and the checks.
 pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
@@ -40,7 +43,7 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
             ledger.removed,
             ledger.lost,
             ledger.unverified,
-            if_any(ledger.excused, "excused")
+            if_any(ledger.excused, PERMITTED_LOSS)
         );
         rows.push(("final state", states));
         rows.extend(ledger.transactions.map(|counts| ("transactions", transactions(&counts))));
@@ -102,7 +105,7 @@ fn if_any(count: u64, state: &str) -> String {
 
 fn durability(durability: &Durability) -> String {
     let &Durability { valid, acknowledged, verified, lost, excused, .. } = durability;
-    let excused = if_any(excused, "excused by a permission to lose them");
+    let excused = if_any(excused, PERMITTED_LOSS);
     let counts = format!("{verified} of {acknowledged} acknowledged writes accounted for{excused}");
     match valid {
         Validity::True => format!("holds: {counts}"),
@@ -121,7 +124,7 @@ fn visibility(Visibility { valid, anomalies, reason, evidence, .. }: &Visibility
         (evidence.high_watermarks, "high watermark"),
     ];
     let [reads, acks, watermarks] = counts.map(|(count, noun)| counted(count, noun));
-    let excused = if_any(evidence.excused, "excused");
+    let excused = if_any(evidence.excused, "permitted to be wrong");
     let uncompared = if_any(evidence.uncompared, "not compared");
     let unprobed = if_any(evidence.unprobed, "on partitions without probes");
     let counts = format!("{reads}, {acks} and {watermarks} checked{excused}{uncompared}{unprobed}");

@@ -267,7 +267,7 @@ fn allow_accepts_named_findings_but_never_missing_evidence() {
         assert_eq!(lossy(json!({})).allowing(&[name]).valid, valid, "{name}");
     }
     let recorded = lossy(json!({"allow": ["lost-write"]})).verdict();
-    assert_eq!(recorded.headline(), "1 acknowledged write lost, accepted by --allow");
+    assert_eq!(recorded.headline(), "1 acknowledged write lost, allowed by --allow");
     assert_eq!(imported().read(&[0]).allowing(&["safety", "unseen"]).valid, Unknown);
 }
 

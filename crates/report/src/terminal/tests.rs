@@ -167,10 +167,10 @@ fn shortest_report_names_excused_records_apart_from_verified_ones() {
         verdict.ledger.as_mut().unwrap().excused = excused;
         verdict.durability.as_mut().unwrap().excused = excused;
         let text = report(&verdict, false);
-        for part in ["accounted for, 3 excused", "0 unverified, 3 excused"] {
+        for part in ["accounted for, 3 permitted", "0 unverified, 3 permitted"] {
             assert_eq!(text.contains(part), excused > 0, "{text}");
         }
-        assert_eq!(text.contains("excused"), excused > 0, "{text}");
+        assert_eq!(text.contains("to be lost"), excused > 0, "{text}");
     }
 }
 

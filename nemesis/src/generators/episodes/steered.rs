@@ -92,7 +92,7 @@ pub struct Focus {
 }
 
 impl Focus {
-    /// Returns the same roles on the idle partition, which only the steps write to.
+    /// Returns the same roles on the idle partition, whose log stays short.
     fn of_idle(&self) -> Option<Self> {
         Some(Self { partition: self.idle.clone()?, mirror: None, ..self.clone() })
     }
