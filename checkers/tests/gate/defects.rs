@@ -282,6 +282,8 @@ fn larger_loss(recording: &Recording, write: &Write) -> Vec<Mutant> {
         });
         if is_erased {
             mutant.excuse = Some("the fault took the whole log");
+        } else if current.clone().any(|it| it.has_any(&[Effect::ReplicaCorruption])) {
+            mutant.excuse = Some("the replica may be copying its corrupted log again");
         } else if has_unread_damage(recording, node, index) {
             mutant.excuse =
                 Some("the node kept running, so its failing disk may have lost any record");

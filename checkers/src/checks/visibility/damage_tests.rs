@@ -122,6 +122,21 @@ fn power_loss_must_keep_what_the_disk_still_had() {
 }
 
 #[test]
+fn corrupted_replica_may_discard_its_log_but_not_lead_without_the_intact_records() {
+    let corrupted = || {
+        let mut run = committed(5);
+        run.fault("spoil", "n2").with("key", json!("t-0"));
+        run.with("evidence", json!({"n2": {"kept_below": {"t-0": 3}}}));
+        run
+    };
+    assert!(!breaks(follow(&mut corrupted(), 2, 0), "truncation-below-hw"));
+    assert!(breaks(follow(&mut corrupted(), 3, 0), "truncation-below-hw"));
+    for (end, is_broken) in [(2, true), (3, false)] {
+        assert_eq!(breaks(elect_n2(&mut corrupted(), end), "hw-regression"), is_broken);
+    }
+}
+
+#[test]
 fn other_replicas_must_keep_what_the_elected_one_had() {
     for (end, is_broken) in [(3, true), (4, false)] {
         let mut run = committed(5);

@@ -5,10 +5,13 @@
 //!
 //! | permission | follows from | records |
 //! |---|---|---|
-//! | `shorten-replica` | a [`Damage`] | those of the damage |
+//! | `shorten-replica` | a [`Damage`] | those of the damage; after a corruption, all that it had |
 //! | `remove-replica` | a decision that unassigns the replica, or the replacement of its drained disk | all that it had |
 //! | `lose-committed` | the election of a damaged replica | those of the damage, from the start of the new epoch on |
 //! | `lose-committed` | an unclean election that the config allows | those of earlier leaders, from the winner's high watermark on |
+//!
+//! A replica need not know which of its corrupted files are sound, so it may discard its log and copy
+//! the leader's. Its election still must not lose the intact records.
 //!
 //! An election counts unless the replica had made up for the damage by then. The evidence is a probe
 //! of its log, or its entry into the ISR, which `checks/decisions/members.rs` verifies.
@@ -306,10 +309,12 @@ impl<'a> Grants<'a> {
         let entered_ns = entry.filter(|_| log.probes.is_empty()).map(|it| it.at.latest_ns);
         let (end_ns, extent) =
             (caught_up.map(|it| it.answered_ns).or(entered_ns), damage.extent(node, log.name));
+        let is_corruption = fault.has_any(&[Effect::ReplicaCorruption]);
         if let Some(loss) = damage.loss {
             let draft = Permission::of_fault(Act::Lose(loss), fault, self.replica(node));
             let extent = if damage.can_spread() { extent } else { Extent::ALL };
-            let extent = Extent { rejoined: entry.map(|it| it.at.latest()), ..extent };
+            let from = if is_corruption { 0 } else { extent.from };
+            let extent = Extent { from, rejoined: entry.map(|it| it.at.latest()), ..extent };
             self.add(draft.starting(damage.from_ns), extent, end_ns);
         }
         if !damage.can_spread() || running_ns == u64::MAX {
@@ -334,7 +339,7 @@ impl<'a> Grants<'a> {
         for election in self.won_by(node, running_ns, (lowest, last_epoch)) {
             let mut extent = Extent { epoch: Some(election.epoch), ..all_until(election.by_ns) };
             // A corruption can leave a gap below the end of the log.
-            if !fault.has_any(&[Effect::ReplicaCorruption]) {
+            if !is_corruption {
                 extent.from = extent.from.max(self.start_of(node, election.epoch).unwrap_or(0));
             }
             self.add_election(&draft, election, extent);
