@@ -142,3 +142,35 @@ impl<'a> LastStable<'a> {
         }
     }
 }
+
+impl Log {
+    /// Iterates over the records from `log_start` on that hold back the last stable offset while their
+    /// transaction is open. A deleted record does not, and a second copy may belong to another one.
+    fn txn_records(&self, log_start: i64) -> impl Iterator<Item = TxnRecord> {
+        self.committed.range(log_start..).filter_map(|(offset, it)| self.txn_record(*offset, it.id))
+    }
+
+    /// Returns those of [`Self::txn_records`] whose transaction is open. None opens again.
+    fn open_records(&mut self, log_start: i64, transactions: &Transactions) -> Vec<TxnRecord> {
+        let record = |offset: &i64| self.txn_record(*offset, self.committed.get(offset)?.id);
+        let is_open = |it: &TxnRecord| transactions.state(Some(it.txn)) == TxnState::Open;
+        let mut open: Vec<_> = self.may_be_open.iter().filter_map(record).filter(is_open).collect();
+        self.may_be_open = open.iter().map(|it| it.record.offset).collect();
+        open.retain(|it| it.record.offset >= log_start);
+        open
+    }
+
+    fn txn_record(&self, offset: i64, id: u32) -> Option<TxnRecord> {
+        let sent = self.sent.get(&id).filter(|it| !it.may_repeat)?;
+        Some(TxnRecord { txn: sent.txn?, written: sent.index, record: Record { id, offset } })
+    }
+
+    /// Returns false if the record at `offset` is known not to be the first of a transaction.
+    fn may_start_txn(&self, offset: i64, log_start: i64) -> bool {
+        let sent = self.committed.get(&offset).and_then(|it| self.sent.get(&it.id));
+        sent.filter(|it| !it.may_repeat).is_none_or(|sent| {
+            let first = self.txn_records(log_start).find(|it| Some(it.txn) == sent.txn);
+            first.is_some_and(|it| it.record.offset >= offset)
+        })
+    }
+}

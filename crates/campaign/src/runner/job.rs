@@ -122,7 +122,7 @@ pub(crate) fn weight(system: SystemKind, slots: usize) -> usize {
 
 /// How many attempts to repeat a failure run at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Concurrency {
+pub enum Concurrency {
     /// As many as the host sustains.
     Default,
     Attempts(usize),
@@ -131,12 +131,12 @@ pub(crate) enum Concurrency {
 }
 
 impl Concurrency {
-    pub(crate) fn of_flag(jobs: Option<usize>) -> Self {
+    pub fn of_flag(jobs: Option<usize>) -> Self {
         jobs.map_or(Self::Default, Self::Attempts)
     }
 
     /// Returns the number of attempts on `system`.
-    pub(crate) fn on(self, system: SystemKind) -> usize {
+    pub fn on(self, system: SystemKind) -> usize {
         match self {
             Self::Default => default_jobs(system).min(cpus()),
             Self::Attempts(count) => count,

@@ -9,7 +9,7 @@ use campaign::replay::{
     ExistingCluster, Hypothesis, Pace, Parameter, infer, override_acks, recorded_steps,
     suspected_episodes, to_scenario,
 };
-use campaign::{cpus, default_jobs};
+use campaign::{Concurrency, default_jobs};
 use history::Key;
 use history::source::printable;
 use nemesis::{Program, Step};
@@ -229,7 +229,7 @@ impl<'a> Incident<'a> {
     }
 
     pub(super) fn jobs(&self, plan: &Plan) -> usize {
-        self.args.jobs.map_or_else(|| default_jobs(plan.cluster.system).min(cpus()), usize::from)
+        Concurrency::of_flag(self.args.jobs.map(usize::from)).on(plan.cluster.system)
     }
 
     /// Returns the jobs of a search, which can load the host fully. It screens with pairs of attempts.
