@@ -75,9 +75,10 @@ impl<'a> Draw<'a> {
         self.choices.retain(|choice| !matches(choice));
     }
 
-    /// Returns true if the seed chose episodes, even if the user's rhythm replaces them.
+    /// Returns true if the user or the seed chose episodes, even if the user's rhythm replaces them.
     pub(super) fn chose_episodes(&self) -> bool {
-        self.choices.contains(&Choice::Rhythm(Rhythm::Incidents))
+        self.given.nemesis.nemesis_rhythm == Some(Rhythm::Incidents)
+            || self.choices.contains(&Choice::Rhythm(Rhythm::Incidents))
     }
 
     pub(super) fn runs_episodes(&self) -> bool {

@@ -11,6 +11,7 @@ use super::choice::Choice;
 use super::configs::MIN_ISR;
 use super::draw::Draw;
 use super::load::single_node;
+use super::support::conflicts;
 use crate::plan::Plan;
 use crate::plan::syntax::scope::Scope;
 
@@ -143,11 +144,13 @@ impl Draw<'_> {
     }
 
     fn can_target_single_node(&self, faults: &[FaultKind]) -> bool {
+        let copies = [self.given.cluster.brokers, self.given.workload.replication_factor];
         self.tuning.tolerates_unsynced_power_off
+            && !copies.contains(&Some(1))
             && !self.chose_episodes()
             && !faults.contains(&FaultKind::REASSIGN)
             && self.given.nemesis.target.is_none()
-            && self.given.nemesis.nemesis_script.is_none()
+            && !conflicts(&Choice::Targets(vec![single_node()]), self.given)
             && !self.is_given_config_like(&[MIN_ISR])
     }
 

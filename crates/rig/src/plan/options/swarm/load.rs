@@ -82,10 +82,7 @@ impl Draw<'_> {
     /// Spreads a light load over so many partitions that most are idle at any time. Half of these
     /// runs have graceful stops, by default of the active controller, which has many logs to close.
     pub(super) fn many_partitions(&mut self) {
-        if self.chose_episodes()
-            || self.runs_episodes()
-            || !self.happens("many partitions", MANY_PARTITIONS_PROBABILITY)
-        {
+        if self.chose_episodes() || !self.happens("many partitions", MANY_PARTITIONS_PROBABILITY) {
             return;
         }
         self.remove(|it| matches!(it, Choice::Partitions(_) | Choice::Rate(_)) || is_large(it));

@@ -34,7 +34,7 @@ impl Draw<'_> {
             // Each large record would roll a small segment, which makes crash recovery slow.
             self.remove(|choice| choice.is_config(&["segment.bytes"]));
         }
-        let has_episodes = self.chose_episodes() || self.runs_episodes();
+        let has_episodes = self.chose_episodes();
         let has_fixed_size = self.given.producer.value_bytes.is_some()
             || self.has(|choice| matches!(choice, Choice::ValueBytes(_)));
         let (lag_config, lag_ms) = HIGH_LATENCY_LAG;

@@ -25,7 +25,7 @@ impl Draw<'_> {
 }
 
 /// Returns true if another of the user's options rules `choice` out.
-fn conflicts(choice: &Choice, given: &PlanPatch) -> bool {
+pub(super) fn conflicts(choice: &Choice, given: &PlanPatch) -> bool {
     let has_script = given.nemesis.nemesis_script.is_some();
     match choice {
         Choice::Faults(_) | Choice::Interval(_) | Choice::Rhythm(_) => has_script,

@@ -97,6 +97,26 @@ fn given_power_off_with_reassignment_always_enables_fsync() {
 }
 
 #[test]
+fn power_off_enables_fsync_if_a_given_option_leaves_no_other_copy_safe() {
+    for given in
+        ["--nemesis-rhythm incidents", "--replication-factor 1", "--brokers 1", "--app app.toml"]
+    {
+        for seed in 0..50 {
+            let drawn = draw(seed, &environment(), &format!("--nemesis power-off,kill {given}"));
+            assert!(words(&drawn).contains(SYNCED), "{given}, seed {seed}: {}", words(&drawn));
+        }
+    }
+}
+
+#[test]
+fn given_episodes_get_a_light_load() {
+    for seed in 0..50 {
+        let drawn = draw(seed, &environment(), "--nemesis-rhythm incidents");
+        assert!(drawn.workload.rate.is_some_and(|rate| rate <= 100.0), "seed {seed}");
+    }
+}
+
+#[test]
 fn scripted_power_off_always_enables_fsync() {
     for script in ["5s~power-off~all", "5s~power~off~n1", "@steps.txt"] {
         let given = format!("--nemesis-script {script}");
