@@ -46,6 +46,6 @@ pub use directories::subdirectories;
 pub use result::bisection::Conclusion;
 pub use result::{Outcome, Release, Target, command_line};
 pub use runner::{
-    Concurrency, Job, Shard, Timeout, compress, cpus, default_jobs, plan_job, repeat, run_flags, run_one,
-    write_file,
+    Concurrency, Job, Shard, Timeout, compress, cpus, default_jobs, plan_job, repeat, run_flags,
+    run_one, write_file,
 };

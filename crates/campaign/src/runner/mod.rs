@@ -44,8 +44,8 @@ pub(crate) use artifacts::{SCENARIO_FILE, copy_tree, strip, strip_to_histories};
 #[cfg(test)]
 pub(crate) use assess::Assessed;
 pub(crate) use assess::assess;
-pub(crate) use job::{SEEDED_BUGS, weight};
 pub use job::{Concurrency, Job, Timeout, cpus, default_jobs, run_flags};
+pub(crate) use job::{SEEDED_BUGS, weight};
 pub(crate) use optional_clients::OptionalClients;
 #[cfg(test)]
 pub(crate) use plan_job::resolve_plans;

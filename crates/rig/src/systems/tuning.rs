@@ -2,6 +2,7 @@
 
 /// The cost of running a system, and the configs that `--swarm` may choose for it.
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties of a system")]
 pub struct Tuning {
     /// `--recovery-limit` of a campaign's short runs.
     pub recovery_limit: &'static str,

@@ -160,7 +160,7 @@ options! {
         warm_up: Duration,
         /// Total operations per second.
         ///
-        /// The load is open-loop: operations start whether or not earlier ones have completed.
+        /// After its start, the load is open-loop: operations start whether or not earlier ones have completed.
         #[arg(long, value_name = "N")]
         rate: f64,
         /// Fraction of operations that are polls.
