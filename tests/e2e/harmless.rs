@@ -84,19 +84,28 @@ fn webhook() -> (String, JoinHandle<String>) {
     (url, server)
 }
 
+/// A running broker renames its checkpoints, so a scan that meets a missing file starts again.
 fn assert_no_marker(dir: &Path) {
-    for entry in fs::read_dir(dir).unwrap().flatten() {
-        let (path, kind) = (entry.path(), entry.file_type().unwrap());
+    eventually("a scan of every file", || match scan_for_marker(dir) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => false,
+        result => result.map(|()| true).unwrap(),
+    });
+}
+
+fn scan_for_marker(dir: &Path) -> std::io::Result<()> {
+    for entry in fs::read_dir(dir)?.flatten() {
+        let (path, kind) = (entry.path(), entry.file_type()?);
         if kind.is_dir() {
-            assert_no_marker(&path);
+            scan_for_marker(&path)?;
         } else if kind.is_file() {
-            let mut bytes = fs::read(&path).unwrap();
+            let mut bytes = fs::read(&path)?;
             if path.extension().is_some_and(|extension| extension == "zst") {
-                bytes = zstd::decode_all(bytes.as_slice()).unwrap();
+                bytes = zstd::decode_all(bytes.as_slice())?;
             }
             assert!(!String::from_utf8_lossy(&bytes).contains(MARKER), "{}", path.display());
         }
     }
+    Ok(())
 }
 
 /// `existing_cluster` and `hooks` cover `--command-config` and `--hooks`.
